@@ -206,11 +206,11 @@ soak: vectors $(SOAKS) ## Run the long tests and cluster test variants; docs/tes
 $(SOAKS): test-tools
 
 soak-tests:
-	WMALL_ROUNDS=$(ROUNDS) $(SOAK) soak_ when_everything_is_killed random_incidents after_each_partition
+	WMALL_ROUNDS=$(ROUNDS) $(SOAK) soak_ cluster_crashes:: random_incidents after_each_partition
 soak-ipv6:
 	WMALL_DEVNET_IP=::1 $(RUN) --profile all --run-ignored all --test cluster
 soak-power:
-	WMALL_CUTS=$(CUTS) $(SOAK) power_loss::fifty
+	WMALL_CUTS=$(CUTS) $(SOAK) power_loss::acknowledged_records
 soak-linearizable:
 	WMALL_RUNS=$(ROUNDS) $(SOAK) linearizability::
 soak-kills:
@@ -219,12 +219,12 @@ soak-store: program
 	PATH="$(TOOLS)/minio/bin:$$PATH" python3 -B tests/model/run.py $(BIN) --older $$(./tests/older.sh $(LAST))/wmall --logs target/model $(MODEL)
 soak-models:
 	WMALL_HISTORIES=$(HISTORIES) WMALL_ROUNDS=$(ROUNDS) WMALL_LEDGERS=$(LEDGERS) WMALL_MESSAGES=$(MESSAGES) \
-	  $(SOAK) -E 'package(/^wmall-(state|chain|chain-runtime)$$/) - test(soak_) | test(/^any_message/)'
+	  $(SOAK) -E 'package(/^wmall-(state|chain|chain-runtime)$$/) - test(soak_) | test(/replica_survives_arbitrary/)'
 soak-retail:
 	WMALL_UNTIL=2012 $(SOAK) chain::retail::
 soak-seeds:
 	rm -f target/soak.txt
-	WMALL_SEEDS=$(SEEDS) WMALL_FROM=$(FROM) WMALL_SUMMARY=$(CURDIR)/target/soak.txt $(SOAK) no_seed_breaks
+	WMALL_SEEDS=$(SEEDS) WMALL_FROM=$(FROM) WMALL_SUMMARY=$(CURDIR)/target/soak.txt $(SOAK) no_seed_violates
 	cat target/soak.txt
 
 dist: tools ## Build a tarball, Debian package, SBOM and checksums in target/dist/out

@@ -15,11 +15,11 @@ use wmall_ledger::{AccountId, CertifiedCheckpoint, decode};
 use crate::ledger::{ACCOUNTS, chain_of, connect, highest_memory, load_from, signed, validators};
 use crate::recovery::{status, wait_until_archived, wipe_and_recover};
 use crate::report::Report;
-use crate::transfers::{funded, payment};
+use crate::transfers::{funded_accounts, payment};
 use crate::{RUNS, env_or, median, memory, mib};
 
 /// Transactions in one step of the growth, which creates about a quarter of a million accounts.
-const STEP: usize = 992;
+const TRANSACTIONS_PER_STEP: usize = 992;
 const TRANSFERS: usize = 4 * ACCOUNTS;
 
 fn account(number: u64) -> AccountId {
@@ -35,7 +35,7 @@ async fn pay(
     payee: impl Fn() -> u64,
 ) -> Result<f64> {
     let chain = chain_of(devnet)?;
-    let keys = funded(
+    let keys = funded_accounts(
         devnet,
         payers,
         ((count.div_ceil(payers) + 1) * outputs) as u64,
@@ -47,7 +47,7 @@ async fn pay(
         signed(&chain, key, nonce, payment(outputs))
     };
     Ok(
-        load_from(devnet, &chain, (&keys, count, 256 + 40 * outputs), transfer)
+        load_from(devnet, &chain, &keys, count, 256 + 40 * outputs, transfer)
             .await?
             .rate,
     )
@@ -58,10 +58,10 @@ async fn create(devnet: &Devnet, numbers: Range<u64>) -> Result<()> {
     let mut numbers = Vec::from_iter(numbers);
     numbers.sort_by_cached_key(|number| account(*number));
 
-    for step in numbers.chunks(STEP * MAX_OUTPUTS) {
+    for step in numbers.chunks(TRANSACTIONS_PER_STEP * MAX_OUTPUTS) {
         let next = Cell::new(0);
         let payee = || step[next.replace(next.get() + 1) % step.len()];
-        let rate = pay(devnet, 32, STEP, MAX_OUTPUTS, payee).await?;
+        let rate = pay(devnet, 32, TRANSACTIONS_PER_STEP, MAX_OUTPUTS, payee).await?;
         eprintln!(
             "{} accounts, {:.0}/s",
             step.len(),
@@ -118,7 +118,7 @@ pub(crate) async fn run(devnet: &mut Devnet, binary: &Path, report: &mut Report)
 
     let config = devnet.layout().client().display().to_string();
     let started = Instant::now();
-    let (peak, _) = memory::watched(binary, &["--config", &config, "chain", "audit"])?;
+    let (peak, _) = memory::run_with_peak_memory(binary, &["--config", &config, "chain", "audit"])?;
     report.at_most(
         &format!(
             "memory of `chain audit`, which takes {:.0?}",
@@ -159,7 +159,7 @@ async fn rejoin(devnet: &mut Devnet, end: u64, report: &mut Report) -> Result<()
     }
 
     devnet.kill("validator-4")?;
-    funded(devnet, 1, 1).await?;
+    funded_accounts(devnet, 1, 1).await?;
     report.plain(
         "further time until a block with its vote",
         &format!("{:.0?}", started.elapsed()),

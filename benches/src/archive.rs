@@ -15,12 +15,13 @@ use wmall_devnet::{Devnet, UpOptions};
 use wmall_rbft::ChainId;
 
 use crate::ledger::{
-    ACCOUNTS, Load, RECORD, chain_of, connect, genesis_directory, genesis_of, load, validators,
+    ACCOUNTS, Load, RECORD_BYTES, chain_of, connect, genesis_directory, genesis_of, load,
+    validators,
 };
 use crate::recovery::{
-    LIMIT, prove_segments, segments, status, wait_until_archived, wipe_and_recover,
+    CATCH_UP_TIMEOUT, prove_segments, segments, status, wait_until_archived, wipe_and_recover,
 };
-use crate::report::{Calls, Report};
+use crate::report::{CallStats, Report};
 use crate::{RUNS, env_or, median};
 
 /// Number of reads in each latency measurement.
@@ -36,7 +37,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
             break first;
         }
         ensure!(
-            started.elapsed() < LIMIT,
+            started.elapsed() < CATCH_UP_TIMEOUT,
             "timed out waiting for the validator to prune a block"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -50,7 +51,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         client.block(Some(1 + n * 7919 % (first - 1))).await?;
         took.push(started.elapsed());
     }
-    let blocks = Calls::of(took, begun.elapsed());
+    let blocks = CallStats::of(took, begun.elapsed());
 
     let store = devnet.connect().await?;
     let file = store
@@ -66,7 +67,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         while download.next().await?.is_some() {}
         took.push(started.elapsed());
     }
-    let gets = Calls::of(took, begun.elapsed());
+    let gets = CallStats::of(took, begun.elapsed());
     store.close().await;
 
     report.rate(
@@ -117,7 +118,12 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
 }
 
 /// Returns the throughput of a new chain with the default segment and snapshot intervals, or with no archive.
-async fn rate(folder: &Path, binary: &Path, is_archived: bool, work: Load) -> Result<f64> {
+async fn new_chain_rate(
+    directory: &Path,
+    binary: &Path,
+    is_archived: bool,
+    work: Load,
+) -> Result<f64> {
     let mut options = UpOptions {
         ip: crate::machine::address(),
         validators: 4,
@@ -130,7 +136,7 @@ async fn rate(folder: &Path, binary: &Path, is_archived: bool, work: Load) -> Re
         options.settings.segment_blocks = 0;
     }
 
-    let devnet = Devnet::up(folder, binary, &options).await?;
+    let devnet = Devnet::up(directory, binary, &options).await?;
     let outcome = load(&devnet, &chain_of(&devnet)?, work).await;
     devnet.down()?;
     Ok(outcome?.rate)
@@ -141,7 +147,7 @@ async fn rate(folder: &Path, binary: &Path, is_archived: bool, work: Load) -> Re
 /// measured on separate chains.
 pub(crate) async fn run(
     devnet: &mut Devnet,
-    folder: &Path,
+    directory: &Path,
     binary: &Path,
     report: &mut Report,
 ) -> Result<()> {
@@ -150,15 +156,15 @@ pub(crate) async fn run(
     let work = Load {
         accounts: ACCOUNTS,
         count: transactions,
-        bytes: RECORD,
+        bytes: RECORD_BYTES,
     };
 
     let stop = Arc::new(AtomicBool::new(false));
-    let behind = Arc::new(AtomicU64::new(0));
+    let max_lag = Arc::new(AtomicU64::new(0));
     let watching = tokio::spawn({
         let address = validators(devnet)[0].1;
         let stop = stop.clone();
-        let behind = behind.clone();
+        let behind = max_lag.clone();
         async move {
             let client = connect(address).await?;
             while !stop.load(Ordering::Relaxed) {
@@ -191,10 +197,10 @@ pub(crate) async fn run(
         "caught up {:.1} s after the load ended",
         started.elapsed().as_secs_f64()
     );
-    report.plain(&what, &behind.load(Ordering::Relaxed).to_string(), &rest);
+    report.plain(&what, &max_lag.load(Ordering::Relaxed).to_string(), &rest);
 
     read_archived(devnet, report).await?;
-    prove_segments(devnet, folder, report).await?;
+    prove_segments(devnet, directory, report).await?;
     execute_segments(devnet, &chain, report).await?;
 
     let seconds = wipe_and_recover(devnet, end).await?;
@@ -209,8 +215,8 @@ pub(crate) async fn run(
     let mut archived = Vec::new();
     let mut alone = Vec::new();
     for _ in 0..RUNS {
-        archived.push(rate(&folder.join("with"), binary, true, work).await?);
-        alone.push(rate(&folder.join("without"), binary, false, work).await?);
+        archived.push(new_chain_rate(&directory.join("with"), binary, true, work).await?);
+        alone.push(new_chain_rate(&directory.join("without"), binary, false, work).await?);
     }
 
     let archived = median(archived);

@@ -11,39 +11,39 @@ use wmall_proto::FileId;
 use wmall_proto::rpc::Ack;
 use wmall_proto::status::ClusterStatus;
 
-use crate::large::Generated;
-use crate::report::Calls;
+use crate::large::GeneratedReader;
+use crate::report::CallStats;
 
 /// Number of 1 GiB files. With a further third of a GiB, three replicas make 10 GiB: 2 GiB on each of five
 /// nodes.
 const FILES: u64 = 3;
-const LAST: u64 = 1 << 30;
+const LARGE_FILE_BYTES: u64 = 1 << 30;
 /// Duration of each measurement of gets.
-pub(crate) const MEASURED: Duration = Duration::from_secs(15);
+pub(crate) const MEASURE_TIME: Duration = Duration::from_secs(15);
 /// Number of concurrent readers.
 const READERS: usize = 4;
 /// Minimum number of gets for a meaningful p99.
-const ENOUGH: usize = 500;
-const SMALL: usize = 64 << 10;
+const MIN_GETS: usize = 500;
+const SMALL_FILE_BYTES: usize = 64 << 10;
 /// Timeout for any one step.
-pub(crate) const LIMIT: Duration = Duration::from_secs(300);
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Grace period before a dead node's data is rebuilt elsewhere. Passed in the devnet's options.
 pub(crate) const DOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Results of the backfill benchmark.
-pub(crate) struct Backfill {
+pub(crate) struct BackfillResults {
     /// Bytes that were rebuilt.
     pub(crate) bytes: u64,
     /// Backfill rate on an otherwise idle cluster, in bytes per second.
     pub(crate) rate: f64,
     /// Gets while no backfill is running.
-    pub(crate) before: Calls,
+    pub(crate) before: CallStats,
     /// Gets during a backfill.
-    pub(crate) during: Calls,
+    pub(crate) during: CallStats,
 }
 
-fn slots(status: &ClusterStatus, node: &str) -> u64 {
+fn slots_of_node(status: &ClusterStatus, node: &str) -> u64 {
     let disks = status
         .nodes
         .iter()
@@ -61,7 +61,7 @@ pub(crate) fn is_fully_redundant(status: &ClusterStatus) -> bool {
 }
 
 /// Polls the cluster status until `done` returns true.
-pub(crate) async fn wait(
+pub(crate) async fn wait_for_status(
     store: &Client,
     what: &str,
     done: impl Fn(&ClusterStatus) -> bool,
@@ -72,7 +72,10 @@ pub(crate) async fn wait(
         if done(&status) {
             return Ok(status);
         }
-        anyhow::ensure!(begun.elapsed() < LIMIT, "timed out waiting for {what}");
+        anyhow::ensure!(
+            begun.elapsed() < STEP_TIMEOUT,
+            "timed out waiting for {what}"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -85,7 +88,7 @@ pub(crate) async fn put_small(store: &Client) -> Result<Vec<FileId>> {
     };
     let mut files = Vec::new();
     for n in 0..400u64 {
-        let mut content = vec![0u8; SMALL];
+        let mut content = vec![0u8; SMALL_FILE_BYTES];
         content[..8].copy_from_slice(&n.to_le_bytes());
         files.push(store.put(&mut content.as_slice(), &options).await?.id);
     }
@@ -101,23 +104,24 @@ pub(crate) async fn readers(devnet: &Devnet) -> Result<Vec<Client>> {
     Ok(readers)
 }
 
-/// Has each reader get small files in a loop, until `most` elapses or `over` is set.
-pub(crate) async fn gets(
+/// Has each reader get small files in a loop, until `max_duration` elapses or `stop` is set.
+pub(crate) async fn measure_gets(
     readers: Vec<Client>,
     files: &[FileId],
-    (most, over): (Duration, &Arc<AtomicBool>),
-) -> Result<Calls> {
+    max_duration: Duration,
+    stop: &Arc<AtomicBool>,
+) -> Result<CallStats> {
     let begun = Instant::now();
-    let until = Instant::now() + most;
+    let until = Instant::now() + max_duration;
     let mut running = tokio::task::JoinSet::new();
     for (reader, store) in readers.into_iter().enumerate() {
         let files = files.to_vec();
-        let over = over.clone();
+        let stop = stop.clone();
         running.spawn(async move {
             let mut times = Vec::new();
             for n in (reader..).step_by(READERS) {
                 let at = Instant::now();
-                if at >= until || over.load(Ordering::Relaxed) {
+                if at >= until || stop.load(Ordering::Relaxed) {
                     break;
                 }
                 let mut download = store
@@ -139,20 +143,20 @@ pub(crate) async fn gets(
     times.sort_unstable();
     let at = |percent: usize| times[(times.len() - 1) * percent / 100];
     anyhow::ensure!(
-        times.len() >= ENOUGH,
+        times.len() >= MIN_GETS,
         "{} gets are too few for a p99",
         times.len()
     );
 
     let per_second = times.len() as f64 / begun.elapsed().as_secs_f64();
-    Ok(Calls {
+    Ok(CallStats {
         per_second,
         p50: at(50),
         p99: at(99),
     })
 }
 
-pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
+pub(crate) async fn run(devnet: &mut Devnet) -> Result<BackfillResults> {
     let store = devnet.connect().await?;
     let options = PutOptions {
         ack: Ack::All,
@@ -160,15 +164,21 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     };
     for seed in 0..FILES {
         store
-            .put(&mut Generated::new(seed + 500, LAST), &options)
+            .put(
+                &mut GeneratedReader::new(seed + 500, LARGE_FILE_BYTES),
+                &options,
+            )
             .await?;
     }
     store
-        .put(&mut Generated::new(600, LAST / 3), &options)
+        .put(
+            &mut GeneratedReader::new(600, LARGE_FILE_BYTES / 3),
+            &options,
+        )
         .await?;
     let files = put_small(&store).await?;
 
-    let status = wait(&store, "full redundancy", is_fully_redundant).await?;
+    let status = wait_for_status(&store, "full redundancy", is_fully_redundant).await?;
     let node = status
         .nodes
         .iter()
@@ -177,39 +187,42 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     let bytes = node.disks.iter().map(|d| d.used_bytes).sum();
 
     devnet.kill("data-1")?;
-    wait(&store, "the backfill to start", |s| s.repair.moving > 0).await?;
+    wait_for_status(&store, "the backfill to start", |s| s.repair.moving > 0).await?;
     let begun = Instant::now();
-    wait(&store, "the backfill to finish", |s| {
-        slots(s, "data-1") == 0 && is_fully_redundant(s)
+    wait_for_status(&store, "the backfill to finish", |s| {
+        slots_of_node(s, "data-1") == 0 && is_fully_redundant(s)
     })
     .await?;
     let rate = bytes as f64 / begun.elapsed().as_secs_f64();
 
     // Measure read latency before a second node is killed, and during its backfill.
-    let over = Arc::new(AtomicBool::new(false));
-    let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
+    let stop = Arc::new(AtomicBool::new(false));
+    let before = measure_gets(readers(devnet).await?, &files, MEASURE_TIME, &stop).await?;
 
-    let again = readers(devnet).await?;
+    let new_readers = readers(devnet).await?;
     devnet.kill("data-2")?;
-    wait(&store, "the second backfill to start", |s| {
+    wait_for_status(&store, "the second backfill to start", |s| {
         s.repair.moving > 0
     })
     .await?;
 
     let ending = async {
-        let end = wait(&store, "the second backfill to finish", |s| {
-            slots(s, "data-2") == 0 && is_fully_redundant(s)
+        let end = wait_for_status(&store, "the second backfill to finish", |s| {
+            slots_of_node(s, "data-2") == 0 && is_fully_redundant(s)
         })
         .await;
-        over.store(true, Ordering::Relaxed);
+        stop.store(true, Ordering::Relaxed);
         end
     };
-    let (during, ended) = tokio::join!(gets(again, &files, (MEASURED, &over)), ending);
+    let (during, ended) = tokio::join!(
+        measure_gets(new_readers, &files, MEASURE_TIME, &stop),
+        ending
+    );
     let during = during?;
     ended?;
 
     store.close().await;
-    Ok(Backfill {
+    Ok(BackfillResults {
         bytes,
         rate,
         before,

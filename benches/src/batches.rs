@@ -24,8 +24,20 @@ pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) 
     let mut rates: [Vec<[f64; 2]>; 3] = Default::default();
     for run in 0..RUNS {
         rates[0].push(peers::seaweed_native(&directory.join(format!("weed-{run}")), FILES).await?);
-        rates[1].push(streams(&client, bucket(&client, format!("streams-{run}")).await?).await?);
-        rates[2].push(tasks(&client, bucket(&client, format!("tasks-{run}")).await?).await?);
+        rates[1].push(
+            stream_rates(
+                &client,
+                create_bucket(&client, format!("streams-{run}")).await?,
+            )
+            .await?,
+        );
+        rates[2].push(
+            task_rates(
+                &client,
+                create_bucket(&client, format!("tasks-{run}")).await?,
+            )
+            .await?,
+        );
     }
 
     let [reference, streams, tasks] =
@@ -49,7 +61,7 @@ pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) 
     Ok(())
 }
 
-async fn bucket(client: &Client, name: String) -> Result<BucketName> {
+async fn create_bucket(client: &Client, name: String) -> Result<BucketName> {
     let bucket = BucketName::new(name)?;
     client
         .create_bucket(bucket.clone(), None, BucketRules::default())
@@ -58,7 +70,7 @@ async fn bucket(client: &Client, name: String) -> Result<BucketName> {
 }
 
 /// Returns the files per second of `put_many` and of `get_many`.
-async fn streams(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
+async fn stream_rates(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
     let names: Vec<ObjectName> = (0..FILES)
         .map(|n| ObjectName::new(format!("file-{n}")))
         .collect::<Result<_, _>>()?;
@@ -88,9 +100,9 @@ async fn streams(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
 }
 
 /// Returns the puts and the gets per second of concurrent tasks that make single calls on one client.
-async fn tasks(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
+async fn task_rates(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
     let clients = vec![(client.clone(), Arc::new(bucket)); CLIENTS];
-    let puts = small::each(&clients, "file", (FILES, FILES), small::put).await?;
-    let gets = small::each(&clients, "file", (FILES, FILES), small::get).await?;
+    let puts = small::time_calls(&clients, "file", FILES, FILES, small::put).await?;
+    let gets = small::time_calls(&clients, "file", FILES, FILES, small::get).await?;
     Ok([puts.per_second, gets.per_second])
 }

@@ -28,7 +28,7 @@ const ACCEPT_S: u64 = 120;
 pub(crate) const POINT: AssetId = AssetId(1);
 
 /// A devnet with four validators, one merchant and `ACCOUNTS` funded accounts.
-pub(crate) struct Net {
+pub(crate) struct FundedDevnet {
     pub(crate) devnet: Devnet,
     pub(crate) chain: ChainClient,
     keys: Vec<KeyFile>,
@@ -36,7 +36,7 @@ pub(crate) struct Net {
     nonce: u64,
 }
 
-impl Net {
+impl FundedDevnet {
     pub(crate) async fn up(directory: &Path, binary: &Path, protocol: u16) -> Result<Self> {
         let mut options = UpOptions {
             ip: crate::machine::address(),
@@ -62,11 +62,11 @@ impl Net {
             nonce: 0,
         };
 
-        for some in net.keys.chunks(assets::MAX_OUTPUTS) {
-            net.as_shop(
+        for payees in net.keys.chunks(assets::MAX_OUTPUTS) {
+            net.run_as_merchant(
                 assets::Act::Transfer {
                     asset: POINT,
-                    outputs: some.iter().map(|key| (key.account(), 20_000)).collect(),
+                    outputs: payees.iter().map(|key| (key.account(), 20_000)).collect(),
                 }
                 .body(),
             )
@@ -87,7 +87,7 @@ impl Net {
     }
 
     /// Runs a transaction signed by the devnet's merchant.
-    pub(crate) async fn as_shop(&self, body: Body) -> Result<()> {
+    pub(crate) async fn run_as_merchant(&self, body: Body) -> Result<()> {
         Ok(self
             .chain
             .planner(&self.key("merchant-1")?)
@@ -96,7 +96,7 @@ impl Net {
             .map(drop)?)
     }
 
-    async fn set(&self, name: &str, value: u64) -> Result<()> {
+    async fn set_parameter(&self, name: &str, value: u64) -> Result<()> {
         let keys = self
             .chain
             .genesis()
@@ -177,7 +177,7 @@ impl Net {
     }
 
     /// Returns the rate of plain transfers.
-    pub(crate) async fn transfers(&mut self) -> Result<f64> {
+    pub(crate) async fn transfer_rate(&mut self) -> Result<f64> {
         self.send(ROUNDS, |to, _| {
             assets::Act::Transfer {
                 asset: POINT,
@@ -190,7 +190,7 @@ impl Net {
 
     /// Returns the rate of payments. Each payment adds a reference to the state, and so uses a unit
     /// of an allowance.
-    async fn payments(&mut self) -> Result<f64> {
+    async fn payment_rate(&mut self) -> Result<f64> {
         let note = |nonce: u64| payments::Note {
             memo: String::new(),
             reference: nonce.to_string(),
@@ -244,9 +244,10 @@ impl Net {
     /// Places orders, and halts the chain until all of them have expired.
     async fn expire_orders(&mut self) -> Result<()> {
         let merchant = self.key("merchant-1")?.account();
-        self.set("mall.accept_s", ACCEPT_S).await?;
-        self.as_shop(mall::Act::Open(terms()).body()).await?;
-        self.as_shop(
+        self.set_parameter("mall.accept_s", ACCEPT_S).await?;
+        self.run_as_merchant(mall::Act::Open(terms()).body())
+            .await?;
+        self.run_as_merchant(
             mall::Act::List {
                 merchant,
                 products: vec![listing(0)],
@@ -307,7 +308,7 @@ impl Net {
 }
 
 /// Reports `rate` as a fraction of `reference`, with the target `wanted`.
-pub(crate) fn compare(
+pub(crate) fn compare_rates(
     report: &mut Report,
     what: &str,
     rate: f64,
@@ -325,10 +326,11 @@ pub(crate) fn compare(
 }
 
 pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
-    let mut old = Net::up(&directory.join("old"), binary, NEWEST_PROTOCOL - 1).await?;
-    let mut open = Net::up(&directory.join("open"), binary, NEWEST_PROTOCOL).await?;
-    let mut restricted = Net::up(&directory.join("restricted"), binary, NEWEST_PROTOCOL).await?;
-    restricted.set("ledger.restricted", 1).await?;
+    let mut old = FundedDevnet::up(&directory.join("old"), binary, NEWEST_PROTOCOL - 1).await?;
+    let mut open = FundedDevnet::up(&directory.join("open"), binary, NEWEST_PROTOCOL).await?;
+    let mut restricted =
+        FundedDevnet::up(&directory.join("restricted"), binary, NEWEST_PROTOCOL).await?;
+    restricted.set_parameter("ledger.restricted", 1).await?;
 
     // The order alternates, because a chain's background work slows down the next one.
     let nets = [&mut old, &mut open, &mut restricted];
@@ -336,12 +338,12 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
     for round in 0..12 {
         let order = if round % 2 == 0 { [0, 1, 2] } else { [2, 1, 0] };
         for at in order {
-            rates[at].push(nets[at].transfers().await?);
+            rates[at].push(nets[at].transfer_rate().await?);
         }
     }
 
     let [before, plain, sponsored] = rates.map(median);
-    compare(
+    compare_rates(
         report,
         "transfers",
         plain,
@@ -349,7 +351,7 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
         before,
         0.95,
     );
-    compare(
+    compare_rates(
         report,
         "transfers under an allowance",
         sponsored,
@@ -360,10 +362,10 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
 
     let mut runs = Vec::new();
     for _ in 0..crate::RUNS {
-        runs.push([open.payments().await?, restricted.payments().await?]);
+        runs.push([open.payment_rate().await?, restricted.payment_rate().await?]);
     }
     let [plain, sponsored] = [0, 1].map(|at| median(runs.iter().map(|run| run[at]).collect()));
-    compare(
+    compare_rates(
         report,
         "same, with a reference",
         sponsored,
@@ -378,7 +380,7 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
 }
 
 pub(crate) async fn due(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
-    let mut net = Net::up(directory, binary, NEWEST_PROTOCOL).await?;
+    let mut net = FundedDevnet::up(directory, binary, NEWEST_PROTOCOL).await?;
     let few = median(vec![
         net.due_seconds(3).await?,
         net.due_seconds(3).await?,
@@ -398,23 +400,23 @@ pub(crate) async fn due(directory: &Path, binary: &Path, report: &mut Report) ->
     );
 
     let quiet = median(vec![
-        net.transfers().await?,
-        net.transfers().await?,
-        net.transfers().await?,
+        net.transfer_rate().await?,
+        net.transfer_rate().await?,
+        net.transfer_rate().await?,
     ]);
 
     net.expire_orders().await?;
     let busy = median(vec![
-        net.transfers().await?,
-        net.transfers().await?,
-        net.transfers().await?,
+        net.transfer_rate().await?,
+        net.transfer_rate().await?,
+        net.transfer_rate().await?,
     ]);
     ensure!(
         net.chain.any().await?.backlog().await?.lag_ms > 0,
         "the orders had all expired before the transfers ended"
     );
 
-    compare(
+    compare_rates(
         report,
         "transfers while 100,000 orders expire",
         busy,

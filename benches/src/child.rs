@@ -48,7 +48,7 @@ impl Drop for Child {
 }
 
 /// Runs in the child: responds to each line of stdin with the result of `numbers`, until stdin closes.
-pub(crate) fn answer(mut numbers: impl FnMut() -> Result<Vec<f64>>) -> Result<()> {
+pub(crate) fn serve_requests(mut numbers: impl FnMut() -> Result<Vec<f64>>) -> Result<()> {
     for _ in std::io::stdin().lines() {
         println!("{}", serde_json::to_string(&numbers()?)?);
     }

@@ -12,32 +12,32 @@ use wmall_rbft::{
     PublicKey, Rbft, Rules, Signature, Signer, Time, To, ValidatorSet, ValidatorSets, Zip215,
     verify,
 };
-use wmall_rbft_sim::Keys;
+use wmall_rbft_sim::SignatureScheme;
 
 use crate::report::Report;
 
 /// Payload size of a batch, in bytes.
-const BATCH: usize = 1024;
+const BATCH_BYTES: usize = 1024;
 /// Batches submitted in one burst, split evenly among four validators.
-const AT_ONCE: u64 = 400;
+const BURST_BATCHES: u64 = 400;
 /// Validator set sizes to measure.
 const SIZES: [usize; 4] = [4, 7, 21, 100];
 const CHAIN: ChainId = ChainId(Digest([5; 32]));
 
 /// A signature checker that accepts every signature and counts the calls.
 #[derive(Default)]
-struct Counting(AtomicU64);
+struct CountingChecker(AtomicU64);
 
-impl Checker for Counting {
+impl Checker for CountingChecker {
     fn check(&self, _: &PublicKey, _: &[u8], _: &Signature) -> bool {
         self.0.fetch_add(1, Ordering::Relaxed);
         true
     }
 }
 
-struct Unsigned;
+struct ZeroSigner;
 
-impl Signer for Unsigned {
+impl Signer for ZeroSigner {
     fn sign(&self, _: &[u8]) -> Signature {
         [0; 64]
     }
@@ -46,7 +46,7 @@ impl Signer for Unsigned {
 /// A signature checker that caches valid signatures, as a real validator does.
 #[derive(Default)]
 struct CachingChecker {
-    good: Mutex<HashSet<[u8; 32]>>,
+    valid_signatures: Mutex<HashSet<[u8; 32]>>,
     checked: AtomicU64,
 }
 
@@ -54,22 +54,26 @@ impl Checker for CachingChecker {
     fn check(&self, key: &PublicKey, bytes: &[u8], signature: &Signature) -> bool {
         let mut hasher = blake3::Hasher::new();
         hasher.update(key).update(signature).update(bytes);
-        let name = *hasher.finalize().as_bytes();
-        if self.good.lock().is_ok_and(|good| good.contains(&name)) {
+        let cache_key = *hasher.finalize().as_bytes();
+        if self
+            .valid_signatures
+            .lock()
+            .is_ok_and(|good| good.contains(&cache_key))
+        {
             return true;
         }
 
         self.checked.fetch_add(1, Ordering::Relaxed);
         let good = Zip215.check(key, bytes, signature);
-        if good && let Ok(mut known) = self.good.lock() {
-            known.insert(name);
+        if good && let Ok(mut known) = self.valid_signatures.lock() {
+            known.insert(cache_key);
         }
         good
     }
 }
 
 /// Validators that run in one thread, connected by lossless links.
-struct Net<'a> {
+struct InMemoryNetwork<'a> {
     replicas: Vec<Rbft>,
     keys: Vec<PublicKey>,
     sets: ValidatorSets,
@@ -77,12 +81,12 @@ struct Net<'a> {
     checkers: Vec<&'a dyn Checker>,
     batches: BTreeMap<Digest, Batch>,
     /// Per validator, the batches that it has executed but not yet dropped.
-    over: Vec<BTreeSet<Digest>>,
+    executed_batches: Vec<BTreeSet<Digest>>,
     /// Undelivered messages, as (sender, receiver, message).
     queue: VecDeque<(usize, usize, Message)>,
     now: u64,
     /// Whether `Commit` votes of the first view, and all `Pqc` messages, are dropped.
-    hushed: bool,
+    drops_commits: bool,
     /// A validator that is cut off and neither sends nor receives.
     dead: Option<usize>,
     /// Whether to count message bytes, which costs an extra encoding.
@@ -94,25 +98,29 @@ struct Net<'a> {
     /// Busy time of each validator, including message verification outside the consensus core.
     busy: Vec<Duration>,
     /// Total time that all validators spent in the consensus core.
-    stepping: Duration,
+    core_time: Duration,
 }
 
-impl<'a> Net<'a> {
+impl<'a> InMemoryNetwork<'a> {
     fn new(
         size: usize,
-        real: bool,
+        has_real_keys: bool,
         config: Config,
         checkers: Vec<&'a dyn Checker>,
     ) -> Result<Self> {
-        let kind = if real { Keys::Real } else { Keys::Stub };
+        let kind = if has_real_keys {
+            SignatureScheme::Real
+        } else {
+            SignatureScheme::Stub
+        };
         let keys: Vec<PublicKey> = (0..size).map(|n| kind.key(n)).collect();
         let set = ValidatorSet::new(Epoch(0), keys.clone())?;
 
         let replica = |n: usize| {
-            let signer = if real {
+            let signer = if has_real_keys {
                 kind.signer(n)
             } else {
-                Box::new(Unsigned) as Box<dyn Signer>
+                Box::new(ZeroSigner) as Box<dyn Signer>
             };
             Rbft::new(CHAIN, config, (keys[n], signer), Durable::new(set.clone()))
         };
@@ -126,10 +134,10 @@ impl<'a> Net<'a> {
             config,
             checkers,
             batches: BTreeMap::new(),
-            over: vec![BTreeSet::new(); size],
+            executed_batches: vec![BTreeSet::new(); size],
             queue: VecDeque::new(),
             now: 1_000,
-            hushed: false,
+            drops_commits: false,
             dead: None,
             counts_bytes: false,
             inputs: 0,
@@ -137,7 +145,7 @@ impl<'a> Net<'a> {
             bytes: 0,
             executed: 0,
             busy: vec![Duration::ZERO; size],
-            stepping: Duration::ZERO,
+            core_time: Duration::ZERO,
         };
 
         for n in 0..size {
@@ -162,7 +170,7 @@ impl<'a> Net<'a> {
             let outputs = self.replicas[at].step(Time(self.now), input);
             let elapsed = started.elapsed();
             self.busy[at] += elapsed;
-            self.stepping += elapsed;
+            self.core_time += elapsed;
 
             for output in outputs {
                 match output {
@@ -183,7 +191,7 @@ impl<'a> Net<'a> {
                         let sequence = block.proposal.sequence;
                         let state = block.certificate.vote.digest;
                         let done = block.proposal.batches;
-                        self.over[at].extend(&done);
+                        self.executed_batches[at].extend(&done);
                         inputs.push_back(Input::Executed {
                             sequence,
                             state,
@@ -193,7 +201,7 @@ impl<'a> Net<'a> {
                         inputs.push_back(Input::Archived(sequence));
                     }
                     Output::DropBatch(digest) => {
-                        self.over[at].remove(&digest);
+                        self.executed_batches[at].remove(&digest);
                     }
                     _ => {}
                 }
@@ -203,7 +211,7 @@ impl<'a> Net<'a> {
 
     fn send(&mut self, from: usize, to: To, message: Message) {
         let of_first_view = matches!(&message, Message::Commit(vote) if vote.vote.view.0 == 0);
-        if self.hushed && (of_first_view || matches!(message, Message::Pqc(_))) {
+        if self.drops_commits && (of_first_view || matches!(message, Message::Pqc(_))) {
             return;
         }
 
@@ -256,14 +264,14 @@ impl<'a> Net<'a> {
         Ok(())
     }
 
-    fn submit(&mut self, at: usize, number: u64, signer: &dyn Signer) -> Result<()> {
-        self.hand_in(at, number, signer);
+    fn submit_and_run(&mut self, at: usize, number: u64, signer: &dyn Signer) -> Result<()> {
+        self.submit_batch(at, number, signer);
         self.run()
     }
 
     /// Submits a batch to validator `at`, without delivering the resulting messages.
-    fn hand_in(&mut self, at: usize, number: u64, signer: &dyn Signer) {
-        let mut payload = vec![0; BATCH];
+    fn submit_batch(&mut self, at: usize, number: u64, signer: &dyn Signer) {
+        let mut payload = vec![0; BATCH_BYTES];
         payload[..8].copy_from_slice(&number.to_le_bytes());
         let batch = Batch::sign(&CHAIN, self.keys[at], payload, signer);
         self.now += 1;
@@ -274,53 +282,58 @@ impl<'a> Net<'a> {
 /// Returns the inputs per second of four validators in one thread: for the core alone, and including message
 /// verification, which is mostly hashing batches.
 ///
-/// `at_once` is the number of batches per burst. With 1, each batch gets its own block; with many, proposals
+/// `burst_size` is the number of batches per burst. With 1, each batch gets its own block; with many, proposals
 /// fill the window.
-fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
-    let checker = Counting::default();
-    let mut net = Net::new(4, false, Config::default(), vec![&checker])?;
+fn inputs_per_second(burst_size: u64) -> Result<[f64; 2]> {
+    let checker = CountingChecker::default();
+    let mut net = InMemoryNetwork::new(4, false, Config::default(), vec![&checker])?;
 
     let started = Instant::now();
     let mut number = 0;
     while started.elapsed() < Duration::from_secs(3) {
-        for _ in 0..500u64.div_ceil(at_once) {
-            for _ in 0..at_once {
+        for _ in 0..500u64.div_ceil(burst_size) {
+            for _ in 0..burst_size {
                 number += 1;
-                net.hand_in(number as usize % 4, number, &Unsigned);
+                net.submit_batch(number as usize % 4, number, &ZeroSigner);
             }
             net.run()?;
         }
         net.batches.clear();
     }
 
-    let over = net.over.iter().map(BTreeSet::len).max().unwrap_or(0);
+    let over = net
+        .executed_batches
+        .iter()
+        .map(BTreeSet::len)
+        .max()
+        .unwrap_or(0);
     ensure!(
         over <= 20 * net.config.max_batches,
         "{over} executed batches were not dropped"
     );
     ensure!(
-        net.executed >= number * 3 / at_once,
+        net.executed >= number * 3 / burst_size,
         "{number} batches led to only {} block executions",
         net.executed
     );
 
     let busy: Duration = net.busy.iter().sum();
-    Ok([net.stepping, busy].map(|time| net.inputs as f64 / time.as_secs_f64()))
+    Ok([net.core_time, busy].map(|time| net.inputs as f64 / time.as_secs_f64()))
 }
 
 /// Returns the messages, bytes and signature checks needed to commit a block with one batch, summed over all
 /// validators.
 fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
-    let checker = Counting::default();
+    let checker = CountingChecker::default();
     let batches = 40;
-    let mut net = Net::new(size, false, Config::default(), vec![&checker])?;
+    let mut net = InMemoryNetwork::new(size, false, Config::default(), vec![&checker])?;
     net.counts_bytes = true;
 
     let messages = net.messages;
     let bytes = net.bytes;
     let checks = checker.0.load(Ordering::Relaxed);
     for number in 0..batches {
-        net.submit(number as usize % size, number, &Unsigned)?;
+        net.submit_and_run(number as usize % size, number, &ZeroSigner)?;
     }
     ensure!(
         net.executed == batches * size as u64,
@@ -350,16 +363,16 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
         pipeline: window,
         ..Config::default()
     };
-    let mut net = Net::new(
+    let mut net = InMemoryNetwork::new(
         size,
         true,
         config,
         checkers.iter().map(|c| c as &dyn Checker).collect(),
     )?;
 
-    net.hushed = true;
+    net.drops_commits = true;
     for number in 0..window {
-        net.submit(1, number, &*Keys::Real.signer(1))?;
+        net.submit_and_run(1, number, &*SignatureScheme::Real.signer(1))?;
     }
     ensure!(
         net.executed == 0,
@@ -371,8 +384,9 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
     net.busy.fill(Duration::ZERO);
     net.dead = Some(0);
 
-    let longest = |net: &Net<'_>| net.busy.iter().max().copied().context("no validators");
-    let mut begun = None;
+    let longest =
+        |net: &InMemoryNetwork<'_>| net.busy.iter().max().copied().context("no validators");
+    let mut time_to_new_view = None;
     while net.executed < window * (size as u64 - 1) {
         ensure!(
             net.now < 100_000,
@@ -384,9 +398,9 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
         }
 
         while net.deliver()? {
-            let is_in = |r: &Rbft| r.view().0 > 0 && r.doing() == "active";
-            if begun.is_none() && net.replicas[1..].iter().all(is_in) {
-                begun = Some(longest(&net)?);
+            let is_in_new_view = |r: &Rbft| r.view().0 > 0 && r.doing() == "active";
+            if time_to_new_view.is_none() && net.replicas[1..].iter().all(is_in_new_view) {
+                time_to_new_view = Some(longest(&net)?);
             }
         }
     }
@@ -398,7 +412,7 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
         .max()
         .unwrap_or(0);
     Ok((
-        begun.context("the validators did not enter a new view")?,
+        time_to_new_view.context("the validators did not enter a new view")?,
         longest(&net)?,
         most,
     ))
@@ -408,11 +422,11 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
 pub(crate) fn run(report: &mut Report) -> Result<()> {
     for (at_once, load) in [
         (1, "one batch at a time"),
-        (AT_ONCE, "bursts of 400 batches"),
+        (BURST_BATCHES, "bursts of 400 batches"),
     ] {
         let [alone, checked] = inputs_per_second(at_once)?;
         let what = format!("consensus inputs per second, N = 4, one core, {load}");
-        report.number(&what, alone, 1e6, "/s");
+        report.at_least(&what, alone, 1e6, "/s");
         report.plain(
             "same, including message verification",
             &format!("{checked:.0}/s"),

@@ -12,7 +12,7 @@ use wmall_chain_runtime::contracts::{Act, Call};
 use wmall_client::ChainClient;
 use wmall_ledger::Body;
 
-use crate::business::{Net, POINT};
+use crate::business::{FundedDevnet, POINT};
 use crate::ledger::{connect, validators};
 use crate::median;
 use crate::report::Report;
@@ -26,7 +26,7 @@ const EVENT_BYTES: usize = 2048;
 const EVENTS: i32 = 400;
 
 /// Returns a module whose method `shout` emits the largest events.
-fn shouter() -> Vec<u8> {
+fn shouter_module() -> Vec<u8> {
     let mut types = wasm::TypeSection::new();
     types
         .ty()
@@ -94,7 +94,7 @@ async fn finality_ms(
     Ok(tokio::try_join!(probe, load(until))?.0)
 }
 
-async fn flood_with_queries(net: &Net, contract: u32, until: Instant) -> Result<()> {
+async fn flood_with_queries(net: &FundedDevnet, contract: u32, until: Instant) -> Result<()> {
     let query = json!({ "try": { "call": { "contract": contract, "method": "spin", "arguments": [] }, "at_ms": 0 } });
     let caller = async |(_, address)| {
         let client = connect(address).await?;
@@ -125,18 +125,19 @@ async fn flood_with_calls(chain: &ChainClient, call: &Body, until: Instant) -> R
 
 /// `spinner` is a deployed contract whose method `spin` runs into its limit, and `next` the id of the next contract.
 pub(crate) async fn run(
-    net: &mut Net,
-    (spinner, next): (u32, u32),
+    net: &mut FundedDevnet,
+    spinner: u32,
+    next: u32,
     report: &mut Report,
 ) -> Result<()> {
     let key = net.key("merchant-1")?;
-    let chain = Net::client(&net.devnet)?;
+    let chain = FundedDevnet::client(&net.devnet)?;
     let prober = (&chain, &key);
 
-    net.as_shop(
+    net.run_as_merchant(
         Act::Deploy {
             name: "shouter".into(),
-            code: shouter(),
+            code: shouter_module(),
             arguments: Vec::new(),
         }
         .body(),
@@ -154,7 +155,7 @@ pub(crate) async fn run(
 
     let full_load = async |until| {
         while Instant::now() < until {
-            net.transfers().await?;
+            net.transfer_rate().await?;
         }
         Ok(())
     };

@@ -13,8 +13,8 @@ use wmall_chain_runtime::{assets, members};
 use wmall_evm::{EvmKey, Message, Node, TokenContract, Wallet};
 use wmall_ledger::{AccountId, AssetId, BLOCK_WORK, Body, TransactionId};
 
-use crate::business::{Net, POINT, compare};
-use crate::execution::Ledger;
+use crate::business::{FundedDevnet, POINT, compare_rates};
+use crate::execution::InMemoryLedger;
 use crate::report::Report;
 use crate::{RUNS, median};
 
@@ -61,7 +61,7 @@ fn call(contract: u32, method: &str, prefix: u64, limit: u64) -> Body {
 }
 
 /// Returns a module of nearly the largest size, whose many blocks and pending operands are slow to compile.
-fn heavy(seed: u32) -> Vec<u8> {
+fn slow_to_compile_module(seed: u32) -> Vec<u8> {
     let mut body = wasm::Function::new([(60, wasm::ValType::I32)]);
     let code = &mut body.instructions();
     (0..60).for_each(|local| _ = code.local_get(local));
@@ -99,7 +99,7 @@ fn heavy(seed: u32) -> Vec<u8> {
 /// Times execution alone. On validators, signatures and consensus make the transfers look slower.
 fn in_memory(report: &mut Report) -> Result<()> {
     const SHOP: [u8; 32] = [7; 32];
-    let (mut ledger, council) = Ledger::new()?;
+    let (mut ledger, council) = InMemoryLedger::new()?;
     let shop = AccountId::of(&SHOP);
     let admit = members::Act::Admit {
         account: shop,
@@ -126,7 +126,11 @@ fn in_memory(report: &mut Report) -> Result<()> {
     ledger.run(&setup.map(|body| (SHOP, body)))?;
 
     // Deploy several times as many modules as the cache holds.
-    (0..600).try_for_each(|seed| ledger.run(&[(SHOP, deploy(&heavy(seed), &[]))]).map(drop))?;
+    (0..600).try_for_each(|seed| {
+        ledger
+            .run(&[(SHOP, deploy(&slow_to_compile_module(seed), &[]))])
+            .map(drop)
+    })?;
     let trial = json!({ "try": { "call": { "contract": 500, "method": "run", "arguments": ["0/"] }, "at_ms": 0 } });
     let load = wmall_chain_runtime::query("contracts", trial, &ledger.state)?["work"]
         .as_u64()
@@ -176,11 +180,12 @@ fn in_memory(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
+async fn on_validators(net: &mut FundedDevnet, report: &mut Report) -> Result<()> {
     const BLOCKS: u64 = 4;
-    net.as_shop(deploy(MISBEHAVE, &[])).await?;
-    net.as_shop(deploy(STAMP_CARD, &["1", "10", "1"])).await?;
-    net.as_shop(
+    net.run_as_merchant(deploy(MISBEHAVE, &[])).await?;
+    net.run_as_merchant(deploy(STAMP_CARD, &["1", "10", "1"]))
+        .await?;
+    net.run_as_merchant(
         members::Act::Delegate {
             account: account_of(2),
             right: members::Right::Till,
@@ -207,12 +212,12 @@ async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
     let mut runs = Vec::new();
     for _ in 0..RUNS {
         runs.push([
-            net.transfers().await?,
+            net.transfer_rate().await?,
             net.send(10, |_, _| buy.clone()).await?,
         ]);
     }
     let [transfers, stamps] = [0, 1].map(|at| median(runs.iter().map(|run| run[at]).collect()));
-    compare(
+    compare_rates(
         report,
         "stamp-card calls",
         stamps,
@@ -325,8 +330,8 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
     );
     in_memory(report)?;
 
-    let mut net = Net::up(directory, binary, wmall_ledger::NEWEST_PROTOCOL).await?;
+    let mut net = FundedDevnet::up(directory, binary, wmall_ledger::NEWEST_PROTOCOL).await?;
     on_validators(&mut net, report).await?;
-    crate::contract_floods::run(&mut net, (1, 3), report).await?;
+    crate::contract_floods::run(&mut net, 1, 3, report).await?;
     Ok(net.devnet.down()?)
 }

@@ -9,23 +9,23 @@ use anyhow::Result;
 
 use crate::{RUNS, median};
 
-const TOTAL: usize = 3 << 30;
-const STEP: usize = 4 << 20;
+const TOTAL_BYTES: usize = 3 << 30;
+const BYTES_PER_SYNC: usize = 4 << 20;
 
 /// Returns the median write throughput, in bytes per second.
-pub(crate) fn write_rate(folder: &Path) -> Result<f64> {
-    let block: Vec<u8> = (0..STEP).map(|i| (i * 31 % 251) as u8).collect();
-    let path = folder.join("raw");
+pub(crate) fn write_rate(directory: &Path) -> Result<f64> {
+    let block: Vec<u8> = (0..BYTES_PER_SYNC).map(|i| (i * 31 % 251) as u8).collect();
+    let path = directory.join("raw");
 
     let mut rates = Vec::new();
     for _ in 0..RUNS {
         let mut file = File::create(&path)?;
         let started = Instant::now();
-        for _ in 0..TOTAL / STEP {
+        for _ in 0..TOTAL_BYTES / BYTES_PER_SYNC {
             file.write_all(&block)?;
             file.sync_data()?;
         }
-        rates.push(TOTAL as f64 / started.elapsed().as_secs_f64());
+        rates.push(TOTAL_BYTES as f64 / started.elapsed().as_secs_f64());
         std::fs::remove_file(&path)?;
     }
     Ok(median(rates))

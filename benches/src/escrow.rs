@@ -8,7 +8,7 @@ use wmall_chain_runtime::{assets, members, reserve, settlement};
 use wmall_ledger::{AccountId, AssetId, Body};
 use wmall_rbft::PublicKey;
 
-use crate::execution::Ledger;
+use crate::execution::InMemoryLedger;
 use crate::median;
 use crate::report::Report;
 use crate::search::{listing, terms};
@@ -20,14 +20,14 @@ const BUYERS: u64 = 1000;
 /// Lines per order: the median of the retail data.
 const LINES: u64 = 15;
 /// Transactions per block while the orders are prepared.
-const BLOCK: usize = 200;
+const TRANSACTIONS_PER_BLOCK: usize = 200;
 const FUNDS: u64 = 200_000;
 const STAKE: u64 = 10_000_000;
 const RETURN_PERIOD_MS: u64 = 7 * 86_400_000;
 
 /// Returns a ledger whose orders were all received at the same time.
-fn with_received_orders() -> Result<Ledger> {
-    let (mut ledger, council) = Ledger::new()?;
+fn with_received_orders() -> Result<InMemoryLedger> {
+    let (mut ledger, council) = InMemoryLedger::new()?;
     let gateway = key(BUYERS);
     let shop = key(BUYERS + 1);
     let merchant = AccountId::of(&shop);
@@ -123,7 +123,7 @@ fn with_received_orders() -> Result<Ledger> {
     }
 
     actions
-        .chunks(BLOCK)
+        .chunks(TRANSACTIONS_PER_BLOCK)
         .try_for_each(|actions| ledger.run(actions).map(drop))?;
     Ok(ledger)
 }

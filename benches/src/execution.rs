@@ -10,7 +10,7 @@ use wmall_ledger::{
 };
 use wmall_rbft::{Digest, Epoch, PublicKey, Sequence, Time};
 
-pub(crate) struct Ledger {
+pub(crate) struct InMemoryLedger {
     genesis: Genesis,
     pub(crate) state: BTreeMap<Key, Vec<u8>>,
     nonces: BTreeMap<AccountId, u64>,
@@ -19,7 +19,7 @@ pub(crate) struct Ledger {
     pub(crate) now: u64,
 }
 
-impl Ledger {
+impl InMemoryLedger {
     /// Returns a ledger at genesis, and the council's only key.
     pub(crate) fn new() -> Result<(Self, PublicKey)> {
         let genesis = crate::scale::genesis()?;

@@ -16,7 +16,7 @@ use crate::{env_or, median, transfers};
 const REQUESTS: usize = 300;
 
 /// Returns the median milliseconds to load a page, which must have a full history table.
-fn time(browser: &Browser, path: &str) -> Result<f64> {
+fn page_load_ms(browser: &Browser, path: &str) -> Result<f64> {
     let once = |_| {
         let started = Instant::now();
         let page = String::from_utf8(browser.file(path))?;
@@ -30,7 +30,7 @@ fn time(browser: &Browser, path: &str) -> Result<f64> {
 }
 
 /// Sends transfers in rounds whose size the load generator can hold in memory, and waits until the chain is idle.
-async fn grow(devnet: &Devnet, shop: &KeyFile, (rounds, count): (usize, usize)) -> Result<()> {
+async fn grow(devnet: &Devnet, shop: &KeyFile, rounds: usize, count: usize) -> Result<()> {
     for _ in 0..rounds {
         transfers::rate(devnet, count, Some(shop.account())).await?;
     }
@@ -68,10 +68,10 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
     browser.accept = "text/html";
     let path = format!("/accounts/{}", shop.account().address());
 
-    grow(devnet, &shop, (1, count)).await?;
-    let small = time(&browser, &path)?;
-    grow(devnet, &shop, (9, count)).await?;
-    let large = time(&browser, &path)?;
+    grow(devnet, &shop, 1, count).await?;
+    let small = page_load_ms(&browser, &path)?;
+    grow(devnet, &shop, 9, count).await?;
+    let large = page_load_ms(&browser, &path)?;
 
     let what = format!("account page after {count} transfers; after {}", 10 * count);
     report.plain(&what, &format!("{small:.1} ms; {large:.1} ms"), "");

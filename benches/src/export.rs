@@ -7,7 +7,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use wmall_chain_runtime::assets;
 
-use crate::business::{Net, POINT};
+use crate::business::{FundedDevnet, POINT};
 use crate::report::Report;
 use crate::{median, memory};
 
@@ -16,7 +16,7 @@ const ROUNDS: usize = 15;
 
 /// Runs three exports, each into a new directory. Returns the number of movement rows, the median
 /// seconds and the peak memory in MiB.
-fn measure(net: &Net, binary: &Path, scope: &str) -> Result<[f64; 3]> {
+fn measure(net: &FundedDevnet, binary: &Path, scope: &str) -> Result<[f64; 3]> {
     let config = format!("--config={}", net.devnet.layout().client().display());
     let mut seconds = Vec::new();
     let mut peak = 0;
@@ -26,7 +26,7 @@ fn measure(net: &Net, binary: &Path, scope: &str) -> Result<[f64; 3]> {
         let directory = tempfile::tempdir_in(net.devnet.layout().root())?;
         let to = format!("--dir={}", directory.path().display());
         let started = Instant::now();
-        let (bytes, output) = memory::watched(
+        let (bytes, output) = memory::run_with_peak_memory(
             binary,
             &[&config, "-o", "json", "data", "export", scope, &to],
         )?;
@@ -41,7 +41,7 @@ fn measure(net: &Net, binary: &Path, scope: &str) -> Result<[f64; 3]> {
 
 pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
     const SCOPES: [&str; 2] = ["--shop=TEA", "--all"];
-    let mut net = Net::up(directory, binary, wmall_ledger::NEWEST_PROTOCOL).await?;
+    let mut net = FundedDevnet::up(directory, binary, wmall_ledger::NEWEST_PROTOCOL).await?;
     let shop = net.key("merchant-1")?.account();
     let pay = assets::Act::Transfer {
         asset: POINT,
@@ -55,7 +55,7 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
         for count in rounds {
             net.send(*count, |_, _| pay.clone()).await?;
         }
-        net.as_shop(pay.clone()).await?;
+        net.run_as_merchant(pay.clone()).await?;
         tokio::time::sleep(std::time::Duration::from_secs(10)).await;
         sizes.push(
             SCOPES

@@ -37,7 +37,8 @@ pub(crate) async fn run(devnet: &Devnet) -> Result<Goodput> {
     tokio::task::block_in_place(|| drop(flood));
 
     // Combined rate of an equal mix of puts and gets (the harmonic mean).
-    let both = |s: &small::Small| 2.0 / (1.0 / s.puts.per_second + 1.0 / s.gets.per_second);
+    let both =
+        |s: &small::SmallFileResults| 2.0 / (1.0 / s.puts.per_second + 1.0 / s.gets.per_second);
     Ok(Goodput {
         before: both(&quiet),
         during: both(&loud),

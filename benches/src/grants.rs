@@ -10,12 +10,12 @@ use wmall_client::{Client, ClientConfig, PutOptions, Source};
 use wmall_devnet::Devnet;
 use wmall_proto::BucketName;
 
-use crate::large::Generated;
+use crate::large::GeneratedReader;
 use crate::report::Report;
 use crate::{median, mib, small};
 
 const FILES: usize = 2000;
-const LARGE: u64 = 512 << 20;
+const LARGE_FILE_BYTES: u64 = 512 << 20;
 /// Number of runs with and without grants. They alternate, because the machine's speed drifts.
 const PAIRS: usize = 9;
 
@@ -57,9 +57,9 @@ async fn rates(user: &ClientConfig, bucket: &Arc<BucketName>) -> Result<[f64; 2]
         clients.push((Client::connect(user).await?, bucket.clone()));
     }
 
-    small::each(&clients, "file", (FILES / 4, FILES), small::get).await?;
+    small::time_calls(&clients, "file", FILES / 4, FILES, small::get).await?;
     let started = Instant::now();
-    small::each(&clients, "file", (3 * FILES, FILES), small::get).await?;
+    small::time_calls(&clients, "file", 3 * FILES, FILES, small::get).await?;
     let gets = (3 * FILES) as f64 / started.elapsed().as_secs_f64();
 
     let started = Instant::now();
@@ -74,11 +74,7 @@ async fn rates(user: &ClientConfig, bucket: &Arc<BucketName>) -> Result<[f64; 2]
     Ok([gets, bytes])
 }
 
-pub(crate) async fn run(
-    devnet: &Devnet,
-    places: (&Path, &Path),
-    report: &mut Report,
-) -> Result<()> {
+pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Report) -> Result<()> {
     let operator = devnet.connect().await?;
     let bucket = Arc::new(BucketName::new("grants")?);
     operator
@@ -89,10 +85,11 @@ pub(crate) async fn run(
         )
         .await?;
 
-    small::each(
+    small::time_calls(
         &vec![(operator.clone(), bucket.clone()); small::CLIENTS],
         "file",
-        (FILES, FILES),
+        FILES,
+        FILES,
         small::put,
     )
     .await?;
@@ -101,10 +98,10 @@ pub(crate) async fn run(
         ..PutOptions::default()
     };
     operator
-        .put(&mut Generated::new(1, LARGE), &options)
+        .put(&mut GeneratedReader::new(1, LARGE_FILE_BYTES), &options)
         .await?;
 
-    let user = enrol(devnet, places)?;
+    let user = enrol(devnet, paths)?;
     let mut pairs = Vec::new();
     for round in 0..PAIRS {
         let mut pair = [[0.0; 2]; 2];

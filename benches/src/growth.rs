@@ -17,14 +17,14 @@ const BUCKET: &str = "blocks";
 const CLIENTS: usize = 2;
 
 /// The results at one number of objects.
-struct Figures {
+struct GrowthResults {
     /// Objects committed per second, during the last tenth.
     rate: f64,
     metadata_mib: f64,
     data_mib: f64,
-    after_stop: f64,
-    after_kill: f64,
-    replacement: f64,
+    clean_reboot_seconds: f64,
+    crash_reboot_seconds: f64,
+    replacement_seconds: f64,
 }
 
 fn object(number: u64) -> (PutOptions, Vec<u8>) {
@@ -85,7 +85,7 @@ async fn reboot(devnet: &mut Devnet, is_clean: bool) -> Result<f64> {
         }
     })?;
     wmall_tests::reboot::mark_rebooted(&devnet.layout().root().join("nodes"));
-    evict(&devnet.layout().root().join("nodes"))?;
+    evict_from_page_cache(&devnet.layout().root().join("nodes"))?;
 
     let started = Instant::now();
     for name in &names {
@@ -109,9 +109,11 @@ async fn reboot(devnet: &mut Devnet, is_clean: bool) -> Result<f64> {
 }
 
 /// Drops the files under `path` from the page cache.
-fn evict(path: &std::path::Path) -> Result<()> {
+fn evict_from_page_cache(path: &std::path::Path) -> Result<()> {
     if path.is_dir() {
-        return path.read_dir()?.try_for_each(|entry| evict(&entry?.path()));
+        return path
+            .read_dir()?
+            .try_for_each(|entry| evict_from_page_cache(&entry?.path()));
     }
     if path.is_file() {
         let file = std::fs::File::open(path)?;
@@ -171,7 +173,7 @@ async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
         .map(|()| started.elapsed().as_secs_f64())
 }
 
-async fn measure(devnet: &mut Devnet, Range { start, end }: Range<u64>) -> Result<Figures> {
+async fn measure(devnet: &mut Devnet, Range { start, end }: Range<u64>) -> Result<GrowthResults> {
     let mut rate = 0.0;
     for from in (start..end).step_by(end as usize / 10) {
         rate = fill(devnet, from..from + end / 10).await?;
@@ -191,13 +193,13 @@ async fn measure(devnet: &mut Devnet, Range { start, end }: Range<u64>) -> Resul
     eprintln!("replacement: {replacement:.1} s");
 
     let metadata = metadata.max(memory::of_nodes(devnet)?.0);
-    Ok(Figures {
+    Ok(GrowthResults {
         rate,
         metadata_mib: (metadata >> 20) as f64,
         data_mib: (data >> 20) as f64,
-        after_stop,
-        after_kill,
-        replacement,
+        clean_reboot_seconds: after_stop,
+        crash_reboot_seconds: after_kill,
+        replacement_seconds: replacement,
     })
 }
 
@@ -222,14 +224,14 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     for (what, small, large, most) in [
         (
             "seconds to serve after a clean reboot",
-            small.after_stop,
-            large.after_stop,
+            small.clean_reboot_seconds,
+            large.clean_reboot_seconds,
             2.0,
         ),
         (
             "seconds to serve after a crash and reboot",
-            small.after_kill,
-            large.after_kill,
+            small.crash_reboot_seconds,
+            large.crash_reboot_seconds,
             2.0,
         ),
         (
@@ -241,8 +243,8 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         ("MiB of a data node", small.data_mib, large.data_mib, 2.0),
         (
             "seconds to replace a metadata node",
-            small.replacement,
-            large.replacement,
+            small.replacement_seconds,
+            large.replacement_seconds,
             12.0,
         ),
     ] {

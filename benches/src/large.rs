@@ -15,37 +15,37 @@ use crate::{RUNS, median};
 const SIZE: u64 = 1 << 30;
 
 /// A reader that generates content on demand. Different seeds produce different chunks.
-pub(crate) struct Generated {
-    left: u64,
+pub(crate) struct GeneratedReader {
+    remaining_bytes: u64,
     state: u64,
     block: Vec<u8>,
-    at: usize,
+    offset: usize,
 }
 
-impl Generated {
+impl GeneratedReader {
     pub(crate) fn new(seed: u64, size: u64) -> Self {
         let block = (0..1 << 20)
             .map(|i: u32| (i.wrapping_mul(2_654_435_761) >> 13) as u8)
             .collect();
         Self {
-            left: size,
+            remaining_bytes: size,
             state: seed,
             block,
-            at: 0,
+            offset: 0,
         }
     }
 }
 
-impl AsyncRead for Generated {
+impl AsyncRead for GeneratedReader {
     fn poll_read(
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
         out: &mut ReadBuf<'_>,
     ) -> Poll<std::io::Result<()>> {
-        if self.at == self.block.len() {
-            self.at = 0;
+        if self.offset == self.block.len() {
+            self.offset = 0;
         }
-        if self.at == 0 {
+        if self.offset == 0 {
             // Changing one word is enough to make every block, and so every chunk, unique.
             self.state = self
                 .state
@@ -55,12 +55,12 @@ impl AsyncRead for Generated {
             self.block[..8].copy_from_slice(&word);
         }
 
-        let n = (self.block.len() - self.at)
+        let n = (self.block.len() - self.offset)
             .min(out.remaining())
-            .min(self.left as usize);
-        out.put_slice(&self.block[self.at..self.at + n]);
-        self.at += n;
-        self.left -= n as u64;
+            .min(self.remaining_bytes as usize);
+        out.put_slice(&self.block[self.offset..self.offset + n]);
+        self.offset += n;
+        self.remaining_bytes -= n as u64;
         Poll::Ready(Ok(()))
     }
 }
@@ -77,7 +77,7 @@ pub(crate) async fn put_rate(devnet: &Devnet) -> Result<f64> {
     for run in 0..RUNS {
         let started = Instant::now();
         store
-            .put(&mut Generated::new(run as u64 + 1, SIZE), &options)
+            .put(&mut GeneratedReader::new(run as u64 + 1, SIZE), &options)
             .await?;
         rates.push(SIZE as f64 / started.elapsed().as_secs_f64());
     }
@@ -93,7 +93,9 @@ pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
         ack: Ack::All,
         ..PutOptions::default()
     };
-    let summary = store.put(&mut Generated::new(99, SIZE), &options).await?;
+    let summary = store
+        .put(&mut GeneratedReader::new(99, SIZE), &options)
+        .await?;
 
     let mut rates = Vec::new();
     for _ in 0..RUNS {

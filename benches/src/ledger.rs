@@ -26,18 +26,18 @@ use crate::report::Report;
 use crate::{RUNS, env_or, median, memory};
 
 pub(crate) const ACCOUNTS: usize = 10_000;
-pub(crate) const RECORD: usize = 512;
+pub(crate) const RECORD_BYTES: usize = 512;
 /// Payload size, in bytes, of a transaction that packs many records together.
-pub(crate) const PACKED: usize = 63 << 10;
+pub(crate) const PACKED_BYTES: usize = 63 << 10;
 /// Maximum transactions per RPC call.
-const AT_ONCE: usize = 100;
+const MAX_PER_CALL: usize = 100;
 /// Concurrent calls to each validator.
-const CALLS: usize = 8;
+const CALLS_PER_VALIDATOR: usize = 8;
 /// Number of sequential transactions used to measure latency on an idle chain.
-const ALONE: usize = 20;
+const IDLE_SAMPLES: usize = 20;
 pub(crate) const LOAD_TIMEOUT: Duration = Duration::from_secs(600);
 /// Categories of CPU time: four within the validators, and the client.
-const PARTS: [&str; 5] = [
+const CPU_CATEGORIES: [&str; 5] = [
     "signatures, RPC and consensus",
     "execution",
     "logs and databases",
@@ -55,13 +55,13 @@ pub(crate) struct Load {
 }
 
 /// Results of running a workload.
-pub(crate) struct Loaded {
+pub(crate) struct LoadResults {
     /// Transactions per second, from the first call until the last transaction is executed.
     pub(crate) rate: f64,
-    /// Average number of cores used by each of [`PARTS`].
-    busy: [f64; PARTS.len()],
+    /// Average number of cores used by each of [`CPU_CATEGORIES`].
+    cores_used: [f64; CPU_CATEGORIES.len()],
     /// Median time until a transaction is ordered under this load, in milliseconds.
-    ordered: f64,
+    ordering_ms: f64,
 }
 
 /// Returns how many signatures one core verifies per second, using batch verification.
@@ -76,16 +76,18 @@ fn checks_per_second() -> Result<f64> {
         .collect();
 
     let started = Instant::now();
-    for some in signed.chunks(256) {
-        let mut together = batch::Verifier::new();
-        some.iter().for_each(|signed| together.queue(*signed));
-        together.verify(ChaCha20Rng::from_seed(wmall_runtime::random::bytes()))?;
+    for group in signed.chunks(256) {
+        let mut verifier = batch::Verifier::new();
+        group.iter().for_each(|signed| verifier.queue(*signed));
+        verifier.verify(ChaCha20Rng::from_seed(wmall_runtime::random::bytes()))?;
     }
     Ok(messages.len() as f64 / started.elapsed().as_secs_f64())
 }
 
-/// Returns the CPU seconds spent so far on each of [`PARTS`].
-fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
+/// Returns the CPU seconds spent so far on each of [`CPU_CATEGORIES`].
+fn cpu_seconds_by_category(
+    validators: impl Iterator<Item = u32>,
+) -> Result<[f64; CPU_CATEGORIES.len()]> {
     let [mut rest, mut execution, mut logs, mut kernel] = [0.0; 4];
     for process in validators.map(|pid| Path::new("/proc").join(pid.to_string())) {
         let [user, system] = cpu_seconds_of(&process).context("a validator has exited")?;
@@ -146,16 +148,20 @@ pub(crate) fn highest_memory(devnet: &Devnet) -> Result<f64> {
 }
 
 /// Measures throughput with the last validator killed, and then with an attacker using that validator's key.
-async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Result<()> {
+async fn measure_under_attack(
+    devnet: &mut Devnet,
+    report: &mut Report,
+    count: usize,
+) -> Result<()> {
     let last: NodeName = format!("validator-{}", validators(devnet).len()).parse()?;
     let key = KeyFile::load(&devnet.layout().node(&last).join("validator.key"))?;
     devnet.kill(&last.to_string())?;
 
     let genesis = genesis_of(devnet)?;
-    let some = Load {
+    let workload = Load {
         accounts: ACCOUNTS / 10,
         count,
-        bytes: RECORD,
+        bytes: RECORD_BYTES,
     };
 
     // Warm up, since the remaining validators may need a view change first.
@@ -164,11 +170,11 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
         &genesis.id(),
         Load {
             count: count / 20,
-            ..some
+            ..workload
         },
     )
     .await?;
-    let without = load(devnet, &genesis.id(), some).await?.rate;
+    let without = load(devnet, &genesis.id(), workload).await?.rate;
 
     let left = validators(devnet).len();
     let victims = genesis
@@ -177,10 +183,13 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
         .filter(|v| v.key != key.public())
         .map(|v| v.address.parse());
     let victims = victims.collect::<Result<Vec<_>, _>>()?;
-    let of = genesis.clone();
-    let by = key.clone();
-    let attack = tokio::spawn(async move { wmall_chain::attack(&of, &by, &victims).await });
-    let with = load(devnet, &genesis.id(), some).await?.rate;
+    let attack_genesis = genesis.clone();
+    let attack_key = key.clone();
+    let attack =
+        tokio::spawn(
+            async move { wmall_chain::attack(&attack_genesis, &attack_key, &victims).await },
+        );
+    let with = load(devnet, &genesis.id(), workload).await?.rate;
     ensure!(!attack.is_finished(), "the attack stopped early");
     attack.abort();
 
@@ -275,7 +284,7 @@ async fn probe_latency(
     let key = KeyFile::generate()?;
     let mut all = Vec::new();
     while !probes.stop.load(Ordering::Relaxed) {
-        let transaction = Bytes(record(&chain, &key, all.len() as u64, RECORD));
+        let transaction = Bytes(record(&chain, &key, all.len() as u64, RECORD_BYTES));
         let started = Instant::now();
 
         // Retry while the mempool is full. That wait counts as latency.
@@ -316,11 +325,11 @@ pub(crate) async fn load(
         count,
         bytes,
     }: Load,
-) -> Result<Loaded> {
+) -> Result<LoadResults> {
     let keys = (0..accounts)
         .map(|_| KeyFile::generate())
         .collect::<Result<Vec<_>, _>>()?;
-    load_from(devnet, chain, (&keys, count, bytes), |key, nonce| {
+    load_from(devnet, chain, &keys, count, bytes, |key, nonce| {
         record(chain, key, nonce, bytes)
     })
     .await
@@ -331,14 +340,16 @@ pub(crate) async fn load(
 pub(crate) async fn load_from(
     devnet: &Devnet,
     chain: &ChainId,
-    (keys, count, bytes): (&[KeyFile], usize, usize),
+    keys: &[KeyFile],
+    count: usize,
+    bytes: usize,
     make: impl Fn(&KeyFile, u64) -> Vec<u8>,
-) -> Result<Loaded> {
+) -> Result<LoadResults> {
     let callers = Callers {
-        per_validator: CALLS,
-        transactions_per_call: AT_ONCE.min((4 << 20) / bytes),
+        per_validator: CALLS_PER_VALIDATOR,
+        transactions_per_call: MAX_PER_CALL.min((4 << 20) / bytes),
     };
-    load_by(devnet, chain, keys, count, callers, make).await
+    load_with_callers(devnet, chain, keys, count, callers, make).await
 }
 
 /// The connections of a load. Each has one call in flight.
@@ -363,7 +374,7 @@ async fn single_calls(
     let full = Load {
         accounts: ACCOUNTS,
         count,
-        bytes: RECORD,
+        bytes: RECORD_BYTES,
     };
 
     let mut rates = [Vec::new(), Vec::new()];
@@ -371,9 +382,9 @@ async fn single_calls(
         let keys = (0..ACCOUNTS)
             .map(|_| KeyFile::generate())
             .collect::<Result<Vec<_>, _>>()?;
-        let make = |key: &KeyFile, nonce| record(chain, key, nonce, RECORD);
+        let make = |key: &KeyFile, nonce| record(chain, key, nonce, RECORD_BYTES);
         rates[0].push(
-            load_by(devnet, chain, &keys, count, tills, make)
+            load_with_callers(devnet, chain, &keys, count, tills, make)
                 .await?
                 .rate,
         );
@@ -391,14 +402,14 @@ async fn single_calls(
     Ok(())
 }
 
-async fn load_by(
+async fn load_with_callers(
     devnet: &Devnet,
     chain: &ChainId,
     keys: &[KeyFile],
     count: usize,
     callers: Callers,
     make: impl Fn(&KeyFile, u64) -> Vec<u8>,
-) -> Result<Loaded> {
+) -> Result<LoadResults> {
     let all = validators(devnet);
     let lanes = all.len() * callers.per_validator;
     let mut calls: Vec<Vec<Vec<Bytes>>> = Vec::new();
@@ -425,12 +436,12 @@ async fn load_by(
     let sent = calls.iter().flatten().map(Vec::len).sum::<usize>();
     let reader = connect(all[0].1).await?;
     let first = reader.status().await?.height + 1;
-    let before = used(all.iter().map(|(pid, _)| *pid))?;
+    let before = cpu_seconds_by_category(all.iter().map(|(pid, _)| *pid))?;
 
     let started = Instant::now();
     let mut writers = JoinSet::new();
     let probes = Arc::new(Probes::default());
-    let beside = tokio::spawn(probe_latency(all[0].1, *chain, probes.clone()));
+    let probe_task = tokio::spawn(probe_latency(all[0].1, *chain, probes.clone()));
     for ((_, address), calls) in all.iter().cycle().zip(calls) {
         let address = *address;
         writers.spawn(async move { submit(&connect(address).await?, calls).await });
@@ -445,7 +456,7 @@ async fn load_by(
         );
         writers.try_join_next().transpose()?.transpose()?;
 
-        let blocks = reader.blocks(next, AT_ONCE as u32).await?;
+        let blocks = reader.blocks(next, MAX_PER_CALL as u32).await?;
         executed += blocks
             .iter()
             .map(|block| block.transactions.len())
@@ -461,20 +472,20 @@ async fn load_by(
         done??;
     }
 
-    let after = used(all.iter().map(|(pid, _)| *pid))?;
+    let after = cpu_seconds_by_category(all.iter().map(|(pid, _)| *pid))?;
     let busy = std::array::from_fn(|part| (after[part] - before[part]) / elapsed);
     probes.stop.store(true, Ordering::Relaxed);
-    let ordered = median(beside.await??);
-    Ok(Loaded {
+    let ordered = median(probe_task.await??);
+    Ok(LoadResults {
         rate: sent as f64 / elapsed,
-        busy,
-        ordered,
+        cores_used: busy,
+        ordering_ms: ordered,
     })
 }
 
 /// Submits one record, and returns the seconds until it is ordered and until it is final.
 pub(crate) async fn time_one_record(client: &WsClient, chain: &ChainId) -> Result<[f64; 2]> {
-    let transaction = record(chain, &KeyFile::generate()?, 0, RECORD);
+    let transaction = record(chain, &KeyFile::generate()?, 0, RECORD_BYTES);
 
     let started = Instant::now();
     let answers = client.submit(vec![Bytes(transaction)]).await?;
@@ -490,10 +501,10 @@ pub(crate) async fn time_one_record(client: &WsClient, chain: &ChainId) -> Resul
 }
 
 /// Returns the median milliseconds until a transaction on an idle chain is ordered, and until it is final.
-async fn alone(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
+async fn idle_latency_ms(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
     let client = connect(validators(devnet)[1].1).await?;
     let mut times = Vec::new();
-    for _ in 0..ALONE {
+    for _ in 0..IDLE_SAMPLES {
         times.push(time_one_record(&client, chain).await?);
     }
 
@@ -503,7 +514,7 @@ async fn alone(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
 /// Runs the `ledger` benchmark.
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let chain = chain_of(devnet)?;
-    let [ordered, last] = alone(devnet, &chain).await?;
+    let [ordered, last] = idle_latency_ms(devnet, &chain).await?;
     report.at_most(
         "time until a transaction is ordered, idle chain (p50)",
         ordered,
@@ -525,17 +536,17 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let checks = checks_per_second()?;
     let count = validators(devnet).len();
     let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
-    let Loaded {
+    let LoadResults {
         rate,
-        busy,
-        ordered,
+        cores_used: busy,
+        ordering_ms: ordered,
     } = load(
         devnet,
         &chain,
         Load {
             accounts: ACCOUNTS,
             count: transactions,
-            bytes: RECORD,
+            bytes: RECORD_BYTES,
         },
     )
     .await?;
@@ -547,7 +558,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let what = format!("signed records of 512 B, {count} validators");
     report.share(&what, figure, format!("{most:.0}/s"), rate / most, 0.5);
 
-    let split: Vec<String> = PARTS
+    let split: Vec<String> = CPU_CATEGORIES
         .iter()
         .zip(busy)
         .map(|(part, busy)| format!("{part} {busy:.2}"))
@@ -573,12 +584,16 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     single_calls(devnet, &chain, transactions / 2, report).await?;
 
     let packed = Load {
-        accounts: (count * CALLS).max(100),
+        accounts: (count * CALLS_PER_VALIDATOR).max(100),
         count: transactions / 20,
-        bytes: PACKED,
+        bytes: PACKED_BYTES,
     };
-    let Loaded { rate, ordered, .. } = load(devnet, &chain, packed).await?;
-    let records = rate * (PACKED / RECORD) as f64;
+    let LoadResults {
+        rate,
+        ordering_ms: ordered,
+        ..
+    } = load(devnet, &chain, packed).await?;
+    let records = rate * (PACKED_BYTES / RECORD_BYTES) as f64;
     let beside = format!("ordered in {ordered:.0} ms (p50)");
     report.plain(
         "records of 512 B, 126 per transaction",
@@ -586,5 +601,5 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         &beside,
     );
 
-    attacked(devnet, report, transactions / 3).await
+    measure_under_attack(devnet, report, transactions / 3).await
 }

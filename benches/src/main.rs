@@ -144,7 +144,7 @@ fn main() -> Result<()> {
     let runtime = Runtime::new()?;
 
     if which.is(opaque::ROLE) {
-        return opaque::validate(
+        return opaque::run_validator(
             &runtime,
             Path::new(
                 &std::env::args()
@@ -155,11 +155,12 @@ fn main() -> Result<()> {
     }
 
     let binary = std::env::var_os("WMALL_BIN").context("WMALL_BIN is not set; run `make bench`")?;
-    let folder = tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
+    let directory =
+        tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
     let mut report = Report::new();
 
     if which.wants("planner") {
-        planning(&mut report)?;
+        measure_planner(&mut report)?;
     }
     if which.wants("consensus") {
         consensus::run(&mut report)?;
@@ -174,54 +175,58 @@ fn main() -> Result<()> {
     );
     #[cfg(feature = "peers")]
     if which.is("wan") {
-        peers::wan::run(folder.path(), &mut report)?;
+        peers::wan::run(directory.path(), &mut report)?;
     } else if which.is("gateway") {
         runtime.block_on(peers::gateway::compare(
-            folder.path(),
+            directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
     } else if which.is("ranges") {
         runtime.block_on(peers::ranges::run(
-            folder.path(),
+            directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
     }
 
     if which.is("older") {
-        older::run(&runtime, folder.path(), Path::new(&binary), &mut report)?;
+        older::run(&runtime, directory.path(), Path::new(&binary), &mut report)?;
     }
     if which.is("allowances") {
         runtime.block_on(business::allowances(
-            folder.path(),
+            directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
     }
     if which.is("contracts") {
         runtime.block_on(contracts::run(
-            folder.path(),
+            directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
     }
     if which.is("export") {
-        runtime.block_on(export::run(folder.path(), Path::new(&binary), &mut report))?;
+        runtime.block_on(export::run(
+            directory.path(),
+            Path::new(&binary),
+            &mut report,
+        ))?;
     }
     if which.is("due") {
         runtime.block_on(business::due(
-            folder.path(),
+            directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
     }
 
     if which.is("state") {
-        state::run(folder.path(), &mut report)?;
+        state::run(directory.path(), &mut report)?;
     }
     if which.is("scale") {
-        scale::run(folder.path(), &mut report)?;
+        scale::run(directory.path(), &mut report)?;
     }
     if which.is("operators") {
         runtime.block_on(operators::run(&mut report))?;
@@ -246,12 +251,12 @@ fn main() -> Result<()> {
     .iter()
     .any(|alone| which.is(alone))
     {
-        let net = folder.path().join("net");
+        let net = directory.path().join("net");
         let mut devnet =
             runtime.block_on(Devnet::up(&net, Path::new(&binary), &which.cluster()))?;
-        let places = (folder.path(), Path::new(&binary));
-        let measured = measure(&which, &runtime, &mut devnet, places, &mut report)
-            .and_then(|()| measure_long(&which, &runtime, &mut devnet, places, &mut report));
+        let paths = (directory.path(), Path::new(&binary));
+        let measured = measure(&which, &runtime, &mut devnet, paths, &mut report)
+            .and_then(|()| measure_long(&which, &runtime, &mut devnet, paths, &mut report));
         devnet.down()?;
         measured.inspect_err(|_| report.print())?;
     }
@@ -261,11 +266,11 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn planning(report: &mut Report) -> Result<()> {
-    let planner::Planner {
-        plan,
+fn measure_planner(report: &mut Report) -> Result<()> {
+    let planner::PlannerResults {
+        planning_time: plan,
         moves,
-        grades,
+        grading_time: grades,
     } = planner::run()?;
     let what =
         format!("planning {moves} moves after a zone failure, 100 nodes, 65,536 placement groups");
@@ -277,7 +282,7 @@ fn planning(report: &mut Report) -> Result<()> {
         "ms",
     );
 
-    let (cut, code) = planner::encode()?;
+    let (cut, code) = planner::erasure_coding_rates()?;
     report.ratio(
         "erasure-coding a chunk at 4+2, one core",
         cut,
@@ -297,28 +302,28 @@ fn measure(
     which: &Selection,
     runtime: &Runtime,
     devnet: &mut Devnet,
-    (folder, binary): (&Path, &Path),
+    (directory, binary): (&Path, &Path),
     report: &mut Report,
 ) -> Result<()> {
     #[cfg(feature = "peers")]
     if which.is("batches") {
-        runtime.block_on(batches::run(devnet, folder, report))?;
+        runtime.block_on(batches::run(devnet, directory, report))?;
     }
     if which.is("sync") {
-        sync::run(devnet, folder, binary, report)?;
+        sync::run(devnet, directory, binary, report)?;
     }
     if which.is("archive") {
-        runtime.block_on(archive::run(devnet, folder, binary, report))?;
+        runtime.block_on(archive::run(devnet, directory, binary, report))?;
     }
     if which.is("recovery") {
-        runtime.block_on(recovery::run(devnet, folder, report))?;
+        runtime.block_on(recovery::run(devnet, directory, report))?;
     }
     if which.is("snapshots") {
-        runtime.block_on(snapshots::run(devnet, folder, report))?;
+        runtime.block_on(snapshots::run(devnet, directory, report))?;
     }
 
     if which.wants("put") {
-        let reference = disk::write_rate(folder)?;
+        let reference = disk::write_rate(directory)?;
         let put = runtime.block_on(large::put_rate(devnet))?;
         report.ratio(
             "put 1 GiB --ack all",
@@ -330,7 +335,7 @@ fn measure(
     }
 
     if which.wants("get") {
-        let reference = network::loopback_rate(folder)?;
+        let reference = network::loopback_rate(directory)?;
         let get = runtime.block_on(large::get_rate(devnet))?;
         report.ratio(
             "cold get of 1 GiB, verified",
@@ -370,7 +375,7 @@ fn measure(
     }
 
     if which.wants("memory") {
-        let client = memory::of_client(binary, devnet, folder)?;
+        let client = memory::of_client(binary, devnet, directory)?;
         let (metadata, data) = memory::of_nodes(devnet)?;
         report.at_most(
             "peak memory of a client, put and get of 1 GiB",
@@ -397,7 +402,7 @@ fn measure(
     }
 
     if which.is("backfill") {
-        let reference = disk::write_rate(folder)?;
+        let reference = disk::write_rate(directory)?;
         let b = runtime.block_on(backfill::run(devnet))?;
         let what = format!("backfill of {:.1} MiB, idle cluster", mib(b.bytes));
         report.ratio(&what, b.rate, "raw disk", reference, 0.5);
@@ -419,7 +424,7 @@ fn measure_long(
     which: &Selection,
     runtime: &Runtime,
     devnet: &mut Devnet,
-    (folder, binary): (&Path, &Path),
+    (directory, binary): (&Path, &Path),
     report: &mut Report,
 ) -> Result<()> {
     if which.is("ledger") {
@@ -429,14 +434,14 @@ fn measure_long(
         runtime.block_on(accounts::run(devnet, binary, report))?;
     }
     if which.is("points") {
-        runtime.block_on(points::run(devnet, (folder, binary), report))?;
+        runtime.block_on(points::run(devnet, (directory, binary), report))?;
         statements::run(report)?;
     }
     if which.is("grants") {
-        runtime.block_on(grants::run(devnet, (folder, binary), report))?;
+        runtime.block_on(grants::run(devnet, (directory, binary), report))?;
     }
     if which.is("privacy") {
-        runtime.block_on(privacy::run(devnet, (folder, binary), report))?;
+        runtime.block_on(privacy::run(devnet, directory, binary, report))?;
     }
     if which.is("mall") {
         escrow::run(report)?;
@@ -459,11 +464,11 @@ fn measure_long(
 
 /// Returns the number in environment variable `name`, or the given default if the variable is unset
 /// or invalid.
-fn env_or(name: &str, usual: u64) -> u64 {
+fn env_or(name: &str, default: u64) -> u64 {
     std::env::var(name)
         .ok()
         .and_then(|n| n.parse().ok())
-        .unwrap_or(usual)
+        .unwrap_or(default)
 }
 
 /// Returns the median (the upper one for an even count).

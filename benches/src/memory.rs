@@ -9,12 +9,12 @@ use wmall_devnet::{Devnet, NodeKind};
 
 /// Returns the peak resident memory of a process so far, in bytes.
 pub(crate) fn peak(pid: u32) -> Result<u64> {
-    counted(pid, "VmHWM:")
+    status_field_bytes(pid, "VmHWM:")
 }
 
 /// Returns the current resident memory of a process, in bytes.
 pub(crate) fn resident(pid: u32) -> Result<u64> {
-    counted(pid, "VmRSS:")
+    status_field_bytes(pid, "VmRSS:")
 }
 
 /// Resets this process's peak memory to its current resident memory.
@@ -22,7 +22,7 @@ pub(crate) fn reset_peak() -> Result<()> {
     std::fs::write("/proc/self/clear_refs", "5").context("cannot reset the peak memory")
 }
 
-fn counted(pid: u32, name: &str) -> Result<u64> {
+fn status_field_bytes(pid: u32, name: &str) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status
         .lines()
@@ -52,9 +52,9 @@ pub(crate) fn of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
 }
 
 /// Returns the higher peak memory of `wmall put` and `wmall get` for a 1 GiB file, in bytes.
-pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result<u64> {
-    let file = folder.join("gib");
-    let out = folder.join("back");
+pub(crate) fn of_client(binary: &Path, devnet: &Devnet, directory: &Path) -> Result<u64> {
+    let file = directory.join("gib");
+    let out = directory.join("back");
     let mut content = vec![0u8; 1 << 20];
     let mut writer = std::io::BufWriter::new(std::fs::File::create(&file)?);
     for i in 0..1024u64 {
@@ -66,8 +66,8 @@ pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result
     let config = devnet.layout().client().display().to_string();
     let file = file.display().to_string();
     let out = out.display().to_string();
-    let (put, cid) = watched(binary, &["--config", &config, "-q", "put", &file])?;
-    let (get, _) = watched(
+    let (put, cid) = run_with_peak_memory(binary, &["--config", &config, "-q", "put", &file])?;
+    let (get, _) = run_with_peak_memory(
         binary,
         &["--config", &config, "-q", "get", cid.trim(), "-O", &out],
     )?;
@@ -78,7 +78,7 @@ pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result
 }
 
 /// Runs a command to completion while polling its memory. Returns its peak memory in bytes and its stdout.
-pub(crate) fn watched(binary: &Path, args: &[&str]) -> Result<(u64, String)> {
+pub(crate) fn run_with_peak_memory(binary: &Path, args: &[&str]) -> Result<(u64, String)> {
     let mut child = Command::new(binary)
         .args(args)
         .stdout(Stdio::piped())

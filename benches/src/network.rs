@@ -17,13 +17,13 @@ use wmall_transport::{Endpoint, Handler, Identity, Incoming, Target, create_auth
 
 use crate::{RUNS, median};
 
-const MESSAGE: usize = 1 << 20;
+const MESSAGE_BYTES: usize = 1 << 20;
 const MESSAGES: usize = 2048;
 const IN_FLIGHT: usize = 16;
 
-struct Source(Bytes);
+struct FixedPieceHandler(Bytes);
 
-impl Handler for Source {
+impl Handler for FixedPieceHandler {
     async fn handle(&self, call: Incoming) {
         let mut replier = call.replier;
         let length = self.0.len() as u32;
@@ -42,19 +42,19 @@ impl Handler for Source {
 }
 
 /// Returns the median throughput, in bytes per second.
-pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
-    let issuer = create_authority(&folder.join("net-ca"), ClusterId([1; 16]))?;
+pub(crate) fn loopback_rate(directory: &Path) -> Result<f64> {
+    let issuer = create_authority(&directory.join("net-ca"), ClusterId([1; 16]))?;
     let day = Duration::from_secs(86_400);
     let node = NodeName::new("source")?;
-    issuer.issue(&folder.join("source"), Role::Data, &node, day)?;
+    issuer.issue(&directory.join("source"), Role::Data, &node, day)?;
     issuer.issue(
-        &folder.join("sink"),
+        &directory.join("sink"),
         Role::Client,
         &NodeName::new("sink")?,
         day,
     )?;
-    let source = Identity::load(&folder.join("source"))?;
-    let sink = Identity::load(&folder.join("sink"))?;
+    let source = Identity::load(&directory.join("source"))?;
+    let sink = Identity::load(&directory.join("sink"))?;
 
     let (announce, address) = std::sync::mpsc::channel();
     std::thread::spawn(move || -> Result<()> {
@@ -64,7 +64,10 @@ pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
             let endpoint = Endpoint::server(any, &source)?;
             announce.send(endpoint.address()?)?;
             endpoint
-                .serve(Arc::new(Source(Bytes::from(vec![7; MESSAGE]))))
+                .serve(Arc::new(FixedPieceHandler(Bytes::from(vec![
+                    7;
+                    MESSAGE_BYTES
+                ]))))
                 .await;
             Ok(())
         })
@@ -87,7 +90,7 @@ pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
             while let Some(done) = running.join_next().await {
                 done??;
             }
-            rates.push((MESSAGE * MESSAGES) as f64 / started.elapsed().as_secs_f64());
+            rates.push((MESSAGE_BYTES * MESSAGES) as f64 / started.elapsed().as_secs_f64());
         }
 
         endpoint.close().await;
@@ -117,6 +120,6 @@ async fn fetch(endpoint: Endpoint, target: Target) -> Result<()> {
     while let Some(part) = reply.body.next().await? {
         length += part.len();
     }
-    anyhow::ensure!(length == MESSAGE, "the response has the wrong length");
+    anyhow::ensure!(length == MESSAGE_BYTES, "the response has the wrong length");
     Ok(())
 }

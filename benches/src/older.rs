@@ -24,12 +24,12 @@ const SDK_CALLS: usize = 2000;
 const RECORDS: usize = 60;
 
 /// A devnet of one release, stopped on drop.
-struct Release {
+struct ReleaseDevnet {
     binary: PathBuf,
     directory: PathBuf,
 }
 
-impl Release {
+impl ReleaseDevnet {
     fn up(binary: PathBuf, directory: PathBuf, options: &[&str]) -> Result<Self> {
         let release = Self { binary, directory };
         let directory = release.directory.display().to_string();
@@ -71,7 +71,7 @@ impl Release {
     }
 }
 
-impl Drop for Release {
+impl Drop for ReleaseDevnet {
     fn drop(&mut self) {
         let _ = self.run(&["devnet", "down", "--dir", &self.directory.to_string_lossy()]);
     }
@@ -87,12 +87,12 @@ pub(crate) fn run(
         .context("WMALL_OLD_BIN is not set; run `make bench BENCH=older`")?;
     let start = |name: &str, options: &[&str]| {
         anyhow::Ok([
-            Release::up(
+            ReleaseDevnet::up(
                 old.clone().into(),
                 directory.join(format!("old-{name}")),
                 options,
             )?,
-            Release::up(
+            ReleaseDevnet::up(
                 binary.into(),
                 directory.join(format!("new-{name}")),
                 options,
@@ -105,8 +105,12 @@ pub(crate) fn run(
     compare_stores(runtime, &stores, directory, report)
 }
 
-fn compare_chains(runtime: &Runtime, releases: &[Release; 2], report: &mut Report) -> Result<()> {
-    let connect = |release: &Release| {
+fn compare_chains(
+    runtime: &Runtime,
+    releases: &[ReleaseDevnet; 2],
+    report: &mut Report,
+) -> Result<()> {
+    let connect = |release: &ReleaseDevnet| {
         let config = ClientConfig::load(&release.config())?
             .chain
             .context("the devnet has no chain")?;
@@ -132,7 +136,7 @@ fn compare_chains(runtime: &Runtime, releases: &[Release; 2], report: &mut Repor
 
 fn compare_stores(
     runtime: &Runtime,
-    releases: &[Release; 2],
+    releases: &[ReleaseDevnet; 2],
     directory: &Path,
     report: &mut Report,
 ) -> Result<()> {
@@ -156,7 +160,7 @@ fn compare_stores(
         })?;
     }
 
-    let connect = |release: &Release| {
+    let connect = |release: &ReleaseDevnet| {
         anyhow::Ok(runtime.block_on(Client::connect(&ClientConfig::load(&release.config())?))?)
     };
     let clients = [connect(&releases[0])?, connect(&releases[1])?];

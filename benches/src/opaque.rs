@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 use wmall_chain::{Config, OPAQUE_AT_ONCE, run_with_opaque_load};
 use wmall_devnet::{Devnet, NodeKind};
 
-use crate::child::{Child, answer};
+use crate::child::{Child, serve_requests};
 use crate::report::Report;
 use crate::{env_or, median, memory, mib};
 
@@ -18,34 +18,37 @@ use crate::{env_or, median, memory, mib};
 pub(crate) const ROLE: &str = "opaque-validator";
 const WARM_UP: Duration = Duration::from_secs(5);
 /// Maximum number of warm-up periods to wait for the first envelope to be ordered.
-const WARM_UPS: usize = 12;
+const MAX_WARM_UPS: usize = 12;
 /// Total in-flight envelope copies on this machine; every validator holds a copy of each envelope.
 /// `WMALL_ENVELOPES` overrides this with a number of envelopes per validator.
-const COPIES: u64 = 704;
+const ENVELOPE_COPIES: u64 = 704;
 /// Duration of the measurement in seconds, unless `WMALL_SECONDS` is set.
-const MEASURED: u64 = 20;
+const MEASURE_SECONDS: u64 = 20;
 
 /// Latency, in milliseconds, of each envelope ordered since the parent's last request.
-static ORDERED: Mutex<Vec<f64>> = Mutex::new(Vec::new());
+static ORDERING_LATENCIES: Mutex<Vec<f64>> = Mutex::new(Vec::new());
 
 /// Runs the child process: a validator with this configuration that generates its own opaque load.
-pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
+pub(crate) fn run_validator(runtime: &Runtime, config: &Path) -> Result<()> {
     wmall_runtime::memory::use_small_pages();
     let config = Config::load(config)?;
-    let under_way = env_or(
+    let in_flight = env_or(
         "WMALL_ENVELOPES",
-        COPIES / env_or("WMALL_VALIDATORS", 4).pow(2),
+        ENVELOPE_COPIES / env_or("WMALL_VALIDATORS", 4).pow(2),
     ) as usize;
 
     runtime.spawn(async move {
-        let ended = run_with_opaque_load(config, under_way, |took| {
-            ORDERED.lock().unwrap().push(took.as_secs_f64() * 1e3)
+        let ended = run_with_opaque_load(config, in_flight, |took| {
+            ORDERING_LATENCIES
+                .lock()
+                .unwrap()
+                .push(took.as_secs_f64() * 1e3)
         });
         eprintln!("a validator has exited: {:?}", ended.await);
         std::process::exit(1)
     });
 
-    answer(|| Ok(std::mem::take(&mut ORDERED.lock().unwrap())))?;
+    serve_requests(|| Ok(std::mem::take(&mut ORDERING_LATENCIES.lock().unwrap())))?;
     std::process::exit(0)
 }
 
@@ -80,20 +83,23 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
         )
     };
 
-    for _ in 0..WARM_UPS {
+    for _ in 0..MAX_WARM_UPS {
         if !ordered_within(WARM_UP)?.is_empty() {
             break;
         }
     }
 
     let started = Instant::now();
-    let times = ordered_within(Duration::from_secs(env_or("WMALL_SECONDS", MEASURED)))?;
+    let times = ordered_within(Duration::from_secs(env_or(
+        "WMALL_SECONDS",
+        MEASURE_SECONDS,
+    )))?;
     ensure!(!times.is_empty(), "nothing was ordered");
     let rate = (times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64();
     let p50 = median(times);
 
     if validators.len() == 4 {
-        report.number(&what, rate, 60_000.0, "/s");
+        report.at_least(&what, rate, 60_000.0, "/s");
         report.at_most(
             "same, time until in a durable block (p50)",
             p50,

@@ -19,28 +19,29 @@ use wmall_proto::rpc::{
 };
 use wmall_proto::status::ProcessFacts;
 use wmall_proto::{DiskId, Incarnation, Release};
-use wmall_tests::reader::Reader;
+use wmall_tests::reader::DashboardClient;
 use wmall_tests::{Cluster, http_get, wmall};
 use wmall_transport::{Endpoint, Identity, Target};
 
 use crate::env_or;
-use crate::report::{Calls, Report};
-use crate::simulated::Simulated;
+use crate::report::{CallStats, Report};
+use crate::simulated::SimulatedUploader;
 
-const NODES: u16 = 97;
+const SIMULATED_NODES: u16 = 97;
 const DISKS: u8 = 4;
 const GROUPS: &str = "65536";
 const ROUNDS: usize = 50;
-pub(crate) const LIMIT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let old = std::env::var_os("WMALL_OLD_BIN")
         .context("WMALL_OLD_BIN is not set; run `make bench BENCH=operators`")?;
     let old = Path::new(&old);
-    let cluster = Cluster::up_by(old, &[], &["--metadata", "1", "--data", "3", "--pgs", "64"]);
+    let cluster =
+        Cluster::up_with_binary(old, &[], &["--metadata", "1", "--data", "3", "--pgs", "64"]);
 
     let mut nodes = Vec::new();
-    for number in 0..NODES {
+    for number in 0..SIMULATED_NODES {
         nodes.push(
             register(&cluster, number)
                 .await
@@ -50,10 +51,10 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     cluster.run(&["pool", "create", "many", "--scheme", "3x", "--pgs", GROUPS]);
 
     let keys = nodes.iter().flat_map(|node| node.keys.clone()).collect();
-    let mut living = JoinSet::new();
+    let mut heartbeats = JoinSet::new();
     nodes
         .into_iter()
-        .for_each(|node| drop(living.spawn(node.live())));
+        .for_each(|node| drop(heartbeats.spawn(node.send_heartbeats())));
 
     let is_up = |node: &serde_json::Value| node["state"] == "up";
     let all_up = |status: &serde_json::Value| {
@@ -61,7 +62,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
             .as_array()
             .is_some_and(|all| all.iter().all(is_up))
     };
-    cluster.wait_status("all nodes are up", LIMIT * 2, all_up);
+    cluster.wait_status("all nodes are up", TIMEOUT * 2, all_up);
 
     let config = ClientConfig::load(Path::new(&cluster.config()))?;
     let store = Client::connect(&config).await?;
@@ -72,8 +73,8 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
         begun.elapsed().as_secs_f64()
     );
 
-    let old_call = status_call(&store).await?;
-    let old_command = command(old, &cluster, "status")?;
+    let old_call = status_call_ms(&store).await?;
+    let old_command = command_ms(old, &cluster, "status")?;
 
     // Upgrade the cluster to the current release.
     for node in cluster.nodes() {
@@ -81,7 +82,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
         cluster.devnet("start", &node, &[]);
     }
     cluster.run(&["upgrade", "finalize"]);
-    cluster.wait_status("all nodes have reported again", LIMIT * 4, |status| {
+    cluster.wait_status("all nodes have reported again", TIMEOUT * 4, |status| {
         all_up(status)
             && status["nodes"]
                 .as_array()
@@ -98,17 +99,17 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
             "times",
         );
     };
-    compare("status call", status_call(&store).await?, old_call);
+    compare("status call", status_call_ms(&store).await?, old_call);
     for line in ["status", "capacity"] {
         compare(
             &format!("wmall {line}"),
-            command(&wmall_tests::binary(), &cluster, line)?,
+            command_ms(&wmall_tests::binary(), &cluster, line)?,
             old_command,
         );
     }
 
     let links = cluster.json(&["dashboard"]);
-    let reader = Reader::sign_in(
+    let reader = DashboardClient::sign_in(
         links[0]
             .as_str()
             .context("`wmall dashboard` printed no link")?,
@@ -148,12 +149,12 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-async fn status_call(store: &Client) -> Result<f64> {
+async fn status_call_ms(store: &Client) -> Result<f64> {
     let mut times = Vec::new();
     for _ in 0..ROUNDS {
         let begun = Instant::now();
         ensure!(
-            store.status().await?.nodes.len() == usize::from(NODES) + 3,
+            store.status().await?.nodes.len() == usize::from(SIMULATED_NODES) + 3,
             "a node is missing"
         );
         times.push(begun.elapsed());
@@ -161,7 +162,7 @@ async fn status_call(store: &Client) -> Result<f64> {
     Ok(median_ms(times))
 }
 
-fn command(program: &Path, cluster: &Cluster, name: &str) -> Result<f64> {
+fn command_ms(program: &Path, cluster: &Cluster, name: &str) -> Result<f64> {
     timed(|| {
         let output = std::process::Command::new(program)
             .args(["--config", &cluster.config(), name])
@@ -189,7 +190,7 @@ async fn fill(
         &cluster.address("metadata-1").parse()?,
     );
     let endpoint = Endpoint::client(&Identity::load(&config.identity_dir)?)?;
-    Simulated {
+    SimulatedUploader {
         endpoint,
         member,
         topology,
@@ -213,11 +214,11 @@ fn timed(ask: impl Fn() -> Result<String>) -> Result<f64> {
 
 fn median_ms(times: Vec<Duration>) -> f64 {
     let all = times.iter().sum();
-    Calls::of(times, all).p50.as_secs_f64() * 1e3
+    CallStats::of(times, all).p50.as_secs_f64() * 1e3
 }
 
 /// A simulated data node that sends a healthy heartbeat every second.
-struct Node {
+struct SimulatedNode {
     endpoint: Endpoint,
     member: Target,
     heartbeat: Heartbeat,
@@ -225,23 +226,23 @@ struct Node {
     keys: Vec<(DiskId, SigningKey)>,
 }
 
-impl Node {
-    async fn live(mut self) {
+impl SimulatedNode {
+    async fn send_heartbeats(mut self) {
         loop {
             self.heartbeat.now_ms = wmall_runtime::clock::now_ms();
             let request = MetadataRequest::Heartbeat(self.heartbeat.clone()).into();
             // Ignore a failed heartbeat: the next one follows in a second.
             if let Ok(Response::Heartbeat(reply)) =
-                self.endpoint.call(&self.member, &request, LIMIT).await
+                self.endpoint.call(&self.member, &request, TIMEOUT).await
             {
-                self.learn(&reply);
+                self.record_map_version(&reply);
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
 
     /// Records the version of the cluster map, so that the map is not resent with every heartbeat.
-    fn learn(&mut self, reply: &HeartbeatReply) {
+    fn record_map_version(&mut self, reply: &HeartbeatReply) {
         let whole = reply
             .topology
             .topology
@@ -261,9 +262,9 @@ fn key_of(number: u16, disk: u8) -> SigningKey {
 }
 
 /// Registers a simulated data node.
-async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
+async fn register(cluster: &Cluster, number: u16) -> Result<SimulatedNode> {
     let name = format!("rack-{number}");
-    let net = cluster.folder().display().to_string();
+    let net = cluster.devnet_dir().display().to_string();
     let identity = cluster.path(&name);
     let issue = [
         "cluster", "issue", "--dir", &net, "--role", "data", "--name", &name, "--out", &identity,
@@ -314,7 +315,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
         .call(
             &member,
             &MetadataRequest::Register(registration).into(),
-            LIMIT,
+            TIMEOUT,
         )
         .await?;
     let Response::Registered(ids) = answer else {
@@ -353,7 +354,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
         feed: 0,
         feed_epoch: 0,
     };
-    Ok(Node {
+    Ok(SimulatedNode {
         endpoint,
         member,
         heartbeat,

@@ -23,13 +23,13 @@ const PG_BITS: u8 = 16;
 /// Total number of chunks.
 const CHUNKS: u64 = 10_000_000;
 /// Chunk size, in bytes.
-const CHUNK: usize = 4 << 20;
+const CHUNK_BYTES: usize = 4 << 20;
 
 /// Results of the `planner` benchmark.
-pub(crate) struct Planner {
-    pub(crate) plan: Duration,
+pub(crate) struct PlannerResults {
+    pub(crate) planning_time: Duration,
     pub(crate) moves: usize,
-    pub(crate) grades: Duration,
+    pub(crate) grading_time: Duration,
 }
 
 fn snapshot() -> Result<(Snapshot, Scheme)> {
@@ -77,7 +77,7 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
         key: (PoolId(1), PgId(number as u32)),
         row_version: 1,
         needed: scheme.needed(),
-        slot_bytes: CHUNKS / (1 << PG_BITS) * CHUNK as u64,
+        slot_bytes: CHUNKS / (1 << PG_BITS) * CHUNK_BYTES as u64,
         slots: row.into_iter().map(slot).collect(),
     };
     let groups = rows.into_iter().enumerate().map(group).collect();
@@ -94,7 +94,7 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
 }
 
 /// Marks the disks that match `gone` as down, and their pieces as suspect.
-fn lose(snapshot: &mut Snapshot, gone: impl Fn(&Candidate) -> bool) {
+fn mark_down(snapshot: &mut Snapshot, gone: impl Fn(&Candidate) -> bool) {
     for fact in snapshot.disks.values_mut().filter(|f| gone(&f.candidate)) {
         fact.state = DiskState::Down;
         fact.down_since_ms = Some(0);
@@ -111,10 +111,10 @@ fn lose(snapshot: &mut Snapshot, gone: impl Fn(&Candidate) -> bool) {
     }
 }
 
-pub(crate) fn run() -> Result<Planner> {
+pub(crate) fn run() -> Result<PlannerResults> {
     let (whole, scheme) = snapshot()?;
     let mut zone_lost = whole.clone();
-    lose(&mut zone_lost, |c| c.zone.as_str() == "zone-3");
+    mark_down(&mut zone_lost, |c| c.zone.as_str() == "zone-3");
     let policy = Policy {
         together_ms: 60_000,
         override_halt: true,
@@ -134,7 +134,7 @@ pub(crate) fn run() -> Result<Planner> {
     }
 
     let mut node_lost = whole;
-    lose(&mut node_lost, |c| c.node.as_str() == "data-3");
+    mark_down(&mut node_lost, |c| c.node.as_str() == "data-3");
     let facts = |group: &GroupFact| GroupFacts {
         scheme,
         rule_kept: true,
@@ -159,18 +159,18 @@ pub(crate) fn run() -> Result<Planner> {
     }
 
     let time = |values| Duration::from_secs_f64(median(values));
-    Ok(Planner {
-        plan: time(plans),
+    Ok(PlannerResults {
+        planning_time: time(plans),
         moves,
-        grades: time(grades),
+        grading_time: time(grades),
     })
 }
 
 /// Returns the bytes per second of splitting chunks into 4+2 shards, and of the bare Reed-Solomon library on
 /// the same data.
-pub(crate) fn encode() -> Result<(f64, f64)> {
+pub(crate) fn erasure_coding_rates() -> Result<(f64, f64)> {
     const TIMES: usize = 200;
-    let chunk: Vec<u8> = (0..CHUNK as u32)
+    let chunk: Vec<u8> = (0..CHUNK_BYTES as u32)
         .map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8)
         .collect();
     let stripe = Stripe::new("rs:4+2".parse()?)?;
@@ -185,17 +185,17 @@ pub(crate) fn encode() -> Result<(f64, f64)> {
             let pieces = stripe.cut(&parts)?;
             std::hint::black_box(pieces.last().context("no piece")?);
         }
-        cut.push((CHUNK * TIMES) as f64 / begun.elapsed().as_secs_f64());
+        cut.push((CHUNK_BYTES * TIMES) as f64 / begun.elapsed().as_secs_f64());
 
-        let data: Vec<&[u8]> = chunk.chunks(CHUNK / 4).collect();
-        let mut parity = vec![vec![0u8; CHUNK / 4]; 2];
+        let data: Vec<&[u8]> = chunk.chunks(CHUNK_BYTES / 4).collect();
+        let mut parity = vec![vec![0u8; CHUNK_BYTES / 4]; 2];
         let begun = Instant::now();
         for _ in 0..TIMES {
             code.encode_sep(&data, &mut parity)
                 .map_err(|e| anyhow::anyhow!("{e:?}"))?;
             std::hint::black_box(&parity);
         }
-        alone.push((CHUNK * TIMES) as f64 / begun.elapsed().as_secs_f64());
+        alone.push((CHUNK_BYTES * TIMES) as f64 / begun.elapsed().as_secs_f64());
     }
     Ok((median(cut), median(alone)))
 }

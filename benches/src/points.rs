@@ -22,9 +22,9 @@ use crate::{RUNS, env_or, median, memory, mib};
 /// Number of senders. Each of the four merchants has a quarter of them as its tills.
 const KEYS: usize = 1000;
 /// Approximate size of a transaction in bytes.
-const BYTES: usize = 256;
+const TRANSACTION_BYTES: usize = 256;
 /// Units of TEA in each conversion. Four TEA convert to one NOODLE.
-const CONVERTED: u64 = 4;
+const CONVERTED_UNITS: u64 = 4;
 
 struct Shops<'a> {
     devnet: &'a Devnet,
@@ -84,7 +84,7 @@ impl Shops<'_> {
 
         let shop = &self.merchants[0];
         for some in keys.chunks(points::MAX_ENTRIES) {
-            let units = CONVERTED * (self.count / KEYS + 2) as u64;
+            let units = CONVERTED_UNITS * (self.count / KEYS + 2) as u64;
             let entries = Vec::from_iter(
                 some.iter()
                     .map(|key| award(key.account().to_string(), key.account(), units)),
@@ -101,7 +101,9 @@ impl Shops<'_> {
         let rate = load_from(
             self.devnet,
             &chain,
-            (keys, self.count, BYTES),
+            keys,
+            self.count,
+            TRANSACTION_BYTES,
             |key, nonce| signed(&chain, key, nonce, body(key, nonce)),
         )
         .await?
@@ -115,14 +117,14 @@ impl Shops<'_> {
     /// Returns the transfers, awards and conversions per second.
     async fn rates(&self, tea: AssetId) -> Result<[f64; 3]> {
         let keys = self.customers().await?;
-        let other = |key: &KeyFile, nonce: u64| {
+        let payee = |key: &KeyFile, nonce: u64| {
             keys[(usize::from(key.public()[0]) * 4 + nonce as usize) % KEYS].account()
         };
         let transfers = self
             .rate(&keys, |key, nonce| {
                 assets::Act::Transfer {
                     asset: tea,
-                    outputs: vec![(other(key, nonce), 1)],
+                    outputs: vec![(payee(key, nonce), 1)],
                 }
                 .body()
             })
@@ -156,7 +158,7 @@ impl Shops<'_> {
         let awards = self.rate(&tills, |till, nonce| {
             let entry = award(
                 format!("{:.12}-{nonce}", till.account().to_string()),
-                other(till, nonce),
+                payee(till, nonce),
                 1,
             );
             points::Act::Record {
@@ -192,7 +194,7 @@ impl Shops<'_> {
         let convert = exchange::Act::Convert {
             from,
             to,
-            units: CONVERTED,
+            units: CONVERTED_UNITS,
             limit: 1,
             reference: String::new(),
         }
@@ -208,8 +210,8 @@ impl Shops<'_> {
 }
 
 /// Imports a generated export, and returns the seconds and the importer's peak memory.
-fn import(devnet: &Devnet, (folder, binary): (&Path, &Path), rows: u64) -> Result<(f64, u64)> {
-    let file = folder.join("sales.csv");
+fn import(devnet: &Devnet, (directory, binary): (&Path, &Path), rows: u64) -> Result<(f64, u64)> {
+    let file = directory.join("sales.csv");
     let layout = devnet.layout();
     let mut out = std::io::BufWriter::new(std::fs::File::create(&file)?);
     writeln!(out, "reference,member,amount")?;
@@ -231,7 +233,7 @@ fn import(devnet: &Devnet, (folder, binary): (&Path, &Path), rows: u64) -> Resul
     ]
     .map(|path| path.display().to_string());
     let started = Instant::now();
-    let (peak, said) = memory::watched(
+    let (peak, said) = memory::run_with_peak_memory(
         binary,
         &[
             "--config", &config, "points", "import", &file, "--per", "1", "--key", &key,
@@ -246,11 +248,7 @@ fn import(devnet: &Devnet, (folder, binary): (&Path, &Path), rows: u64) -> Resul
 }
 
 /// Runs the part of the `points` benchmark that needs a chain with four merchants.
-pub(crate) async fn run(
-    devnet: &Devnet,
-    places: (&Path, &Path),
-    report: &mut Report,
-) -> Result<()> {
+pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Report) -> Result<()> {
     let config = ClientConfig::load(&devnet.layout().client())?
         .chain
         .context("the client configuration has no chain")?;
@@ -293,8 +291,8 @@ pub(crate) async fn run(
     }
 
     let rows = env_or("WMALL_ROWS", 20_000);
-    let small = import(devnet, places, rows)?;
-    let large = import(devnet, places, 10 * rows)?;
+    let small = import(devnet, paths, rows)?;
+    let large = import(devnet, paths, 10 * rows)?;
     for (rows, (seconds, peak)) in [(rows, small), (10 * rows, large)] {
         report.plain(
             &format!("importing {rows} rows"),

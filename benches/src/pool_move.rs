@@ -53,7 +53,7 @@ async fn upload(store: &Client, bucket: &str, pool: &str) -> Result<f64> {
 }
 
 /// Waits for released pieces to be deleted, and returns the bytes used on all disks.
-async fn held(store: &Client) -> Result<f64> {
+async fn used_bytes(store: &Client) -> Result<f64> {
     tokio::time::sleep(GRACE + Duration::from_secs(4)).await;
     Ok(store
         .status()
@@ -79,7 +79,7 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
         direct.push(upload(&store, &format!("direct-{run}"), "cold").await?);
         let bucket = format!("moved-{run}");
         upload(&store, &bucket, "hot").await?;
-        let before = held(&store).await?;
+        let before = used_bytes(&store).await?;
 
         let started = Instant::now();
         let objects = Selection {
@@ -102,7 +102,7 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
         }
         moved.push(rate(started));
 
-        freed.push((before - held(&store).await?) / (3 * FILES * FILE_BYTES) as f64);
+        freed.push((before - used_bytes(&store).await?) / (3 * FILES * FILE_BYTES) as f64);
     }
 
     report.ratio(
@@ -112,6 +112,6 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
         median(direct),
         0.7,
     );
-    report.number("space freed", 100.0 * median(freed), 45.0, "%");
+    report.at_least("space freed", 100.0 * median(freed), 45.0, "%");
     Ok(())
 }

@@ -18,7 +18,7 @@ use wmall_proto::BucketName;
 use wmall_proto::pool::BucketRules;
 use wmall_rbft::{Digest, Epoch, Sequence, Time};
 
-use crate::large::Generated;
+use crate::large::GeneratedReader;
 use crate::ledger::{Load, load};
 use crate::report::Report;
 use crate::{median, mib, small};
@@ -28,7 +28,7 @@ const FILES: usize = 2000;
 const PAIRS: usize = 5;
 const PREFIXES: [&str; PAIRS] = ["a", "b", "c", "d", "e"];
 /// Hidden transfers in a full block.
-const PROOFS: usize = 256;
+const PROOFS_PER_BLOCK: usize = 256;
 
 fn seconds<T>(work: impl FnOnce() -> T) -> f64 {
     let started = Instant::now();
@@ -39,7 +39,9 @@ fn seconds<T>(work: impl FnOnce() -> T) -> f64 {
 /// Reports the median ratio of pairs of rates. The first rate of each pair is the baseline.
 fn compare(
     report: &mut Report,
-    (what, unit, reference): (&str, &str, &str),
+    what: &str,
+    unit: &str,
+    reference: &str,
     pairs: &[[f64; 2]],
     wanted: f64,
 ) {
@@ -72,7 +74,7 @@ async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 
     };
 
     store
-        .put(&mut Generated::new(round, LARGE), &options)
+        .put(&mut GeneratedReader::new(round, LARGE), &options)
         .await?;
     let put = per_second(mib(LARGE));
 
@@ -83,9 +85,9 @@ async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 
         .await?;
     let get = per_second(mib(LARGE));
 
-    small::each(&clients, prefix, (FILES, FILES), small::put).await?;
+    small::time_calls(&clients, prefix, FILES, FILES, small::put).await?;
     let puts = per_second(FILES as f64);
-    small::each(&clients, prefix, (3 * FILES, FILES), small::get).await?;
+    small::time_calls(&clients, prefix, 3 * FILES, FILES, small::get).await?;
     Ok([put, get, puts, per_second(3.0 * FILES as f64)])
 }
 
@@ -118,7 +120,9 @@ async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
     for (kind, (what, unit)) in kinds.into_iter().enumerate() {
         compare(
             report,
-            (what, unit, "plain"),
+            what,
+            unit,
+            "plain",
             &rounds.map(|pair| pair.map(|rates| rates[kind])),
             0.8,
         );
@@ -127,7 +131,7 @@ async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
 }
 
 /// Returns the rate at which the main chain or a channel, alone on the machine, orders and archives records.
-async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64> {
+async fn archiving_rate(directory: &Path, binary: &Path, is_channel: bool) -> Result<f64> {
     let mut options = UpOptions {
         ip: crate::machine::address(),
         validators: 4,
@@ -136,7 +140,7 @@ async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64>
     };
     options.settings.index_blocks = 0;
     options.settings.channels = 1;
-    let mut devnet = Devnet::up(folder, binary, &options).await?;
+    let mut devnet = Devnet::up(directory, binary, &options).await?;
 
     let (idle, genesis) = if is_channel {
         ("", "channels/channel-1-genesis")
@@ -144,13 +148,13 @@ async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64>
         ("channel-1-", "genesis")
     };
     (1..=4).try_for_each(|number| devnet.stop(&format!("{idle}validator-{number}")))?;
-    let chain = GenesisFiles::new(&folder.join(genesis)).load()?.id();
+    let chain = GenesisFiles::new(&directory.join(genesis)).load()?.id();
 
     let started = Instant::now();
     let work = Load {
         accounts: crate::ledger::ACCOUNTS,
         count: 60_000,
-        bytes: crate::ledger::RECORD,
+        bytes: crate::ledger::RECORD_BYTES,
     };
     let done = async {
         load(&devnet, &chain, work)
@@ -169,7 +173,7 @@ fn range_proofs(report: &mut Report) -> Result<()> {
     let owner = AccountId([1; 32]);
     let mut claims = Vec::new();
     let mut all = Vec::new();
-    for nonce in 0..PROOFS as u64 {
+    for nonce in 0..PROOFS_PER_BLOCK as u64 {
         let openings = [nonce, 7].map(|units| Opening {
             units,
             seed: wmall_runtime::random::bytes(),
@@ -213,21 +217,19 @@ fn range_proofs(report: &mut Report) -> Result<()> {
     let library = amount::library_batch(&claims);
     let all = Vec::from_iter(&all);
     ensure!(
-        library() && Modules.verify_proofs(&all) == [true; PROOFS],
+        library() && Modules.verify_proofs(&all) == [true; PROOFS_PER_BLOCK],
         "a proof is invalid"
     );
 
     let pairs = [(); 3 * PAIRS].map(|()| {
         [seconds(&library), seconds(|| Modules.verify_proofs(&all))]
-            .map(|took| PROOFS as f64 / took)
+            .map(|took| PROOFS_PER_BLOCK as f64 / took)
     });
     compare(
         report,
-        (
-            "range proofs of two amounts, verified on one core",
-            "/s",
-            "the library's batch",
-        ),
+        "range proofs of two amounts, verified on one core",
+        "/s",
+        "the library's batch",
         &pairs,
         0.8,
     );
@@ -306,11 +308,9 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
     let pairs = [(); 5 * PAIRS].map(|()| [rate(&WithoutProofs), rate(&Modules)]);
     compare(
         report,
-        (
-            "plain transfers executed, one core",
-            "/s",
-            "without the search for proofs",
-        ),
+        "plain transfers executed, one core",
+        "/s",
+        "without the search for proofs",
         &pairs,
         0.95,
     );
@@ -319,7 +319,8 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
 
 pub(crate) async fn run(
     devnet: &mut Devnet,
-    (folder, binary): (&Path, &Path),
+    directory: &Path,
+    binary: &Path,
     report: &mut Report,
 ) -> Result<()> {
     range_proofs(report)?;
@@ -329,16 +330,18 @@ pub(crate) async fn run(
     devnet.stop_all();
     let mut pairs = Vec::new();
     for _ in 0..3 {
-        let folder = folder.join("archived");
+        let directory = directory.join("archived");
         pairs.push([
-            archived(&folder, binary, false).await?,
-            archived(&folder, binary, true).await?,
+            archiving_rate(&directory, binary, false).await?,
+            archiving_rate(&directory, binary, true).await?,
         ]);
     }
 
     compare(
         report,
-        ("signed records of 512 B in a sealed archive", "/s", "plain"),
+        "signed records of 512 B in a sealed archive",
+        "/s",
+        "plain",
         &pairs,
         0.8,
     );

@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 /// Returns the user and system CPU seconds of a process or thread, given its directory in `/proc`.
-pub(crate) fn cpu_seconds_of(folder: &Path) -> Option<[f64; 2]> {
-    let stat = std::fs::read_to_string(folder.join("stat")).ok()?;
+pub(crate) fn cpu_seconds_of(directory: &Path) -> Option<[f64; 2]> {
+    let stat = std::fs::read_to_string(directory.join("stat")).ok()?;
     let mut ticks = stat
         .rsplit_once(')')?
         .1
@@ -17,7 +17,7 @@ pub(crate) fn cpu_seconds_of(folder: &Path) -> Option<[f64; 2]> {
 }
 
 /// Returns the number of context switches on the whole machine since boot.
-pub(crate) fn switches() -> Result<u64> {
+pub(crate) fn context_switches() -> Result<u64> {
     let stat = std::fs::read_to_string("/proc/stat")?;
     Ok(stat
         .lines()

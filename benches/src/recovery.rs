@@ -13,15 +13,15 @@ use wmall_devnet::Devnet;
 use wmall_rbft::ChainId;
 
 use crate::ledger::{
-    Load, PACKED, chain_of, connect, genesis_directory, genesis_of, load, validators,
+    Load, PACKED_BYTES, chain_of, connect, genesis_directory, genesis_of, load, validators,
 };
 use crate::report::Report;
 use crate::{RUNS, median, mib};
 
 /// Time limit for the archive to catch up, and for a validator to recover.
-pub(crate) const LIMIT: Duration = Duration::from_secs(1800);
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Total bytes of records. 1 GiB of them ends up in sealed segments, and the rest in a tail segment.
-const BYTES: usize = 1100 << 20;
+const TOTAL_RECORD_BYTES: usize = 1100 << 20;
 /// Enough accounts that no nonce is further ahead than the mempool allows.
 const ACCOUNTS: usize = 320;
 
@@ -38,7 +38,7 @@ pub(crate) async fn wait_until_archived(devnet: &Devnet) -> Result<u64> {
     let started = Instant::now();
     while status(devnet, 0).await?.persisted_height < end {
         ensure!(
-            started.elapsed() < LIMIT,
+            started.elapsed() < CATCH_UP_TIMEOUT,
             "timed out waiting for the archive to catch up"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -70,7 +70,7 @@ pub(crate) async fn segments(store: &Client, chain: &ChainId) -> Result<Vec<Arch
 /// of the same segments into a file.
 pub(crate) async fn prove_segments(
     devnet: &Devnet,
-    folder: &Path,
+    directory: &Path,
     report: &mut Report,
 ) -> Result<()> {
     let store = devnet.connect().await?;
@@ -78,7 +78,7 @@ pub(crate) async fn prove_segments(
     let segments = segments(&store, &genesis.id()).await?;
     let config = ClientConfig::load(&devnet.layout().client())?;
     let last = segments.last().context("nothing is archived")?.last;
-    let validator = EmptyValidator::new(folder, &genesis, &genesis_directory(devnet)?)
+    let validator = EmptyValidator::new(directory, &genesis, &genesis_directory(devnet)?)
         .map_err(|e| anyhow!(e))?;
 
     let mut got = Vec::new();
@@ -87,7 +87,7 @@ pub(crate) async fn prove_segments(
     for _ in 0..RUNS {
         let started = Instant::now();
         for name in &segments {
-            let mut file = tokio::fs::File::from_std(tempfile::tempfile_in(folder)?);
+            let mut file = tokio::fs::File::from_std(tempfile::tempfile_in(directory)?);
             store
                 .get(&Source::File(name.file), None)
                 .await?
@@ -124,7 +124,7 @@ pub(crate) async fn wipe_and_recover(devnet: &mut Devnet, end: u64) -> Result<f6
     // The validator responds to status requests while it catches up.
     while status(devnet, 1).await.map_or(0, |status| status.height) < end {
         ensure!(
-            started.elapsed() < LIMIT,
+            started.elapsed() < CATCH_UP_TIMEOUT,
             "timed out waiting for {name} to catch up"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -134,20 +134,20 @@ pub(crate) async fn wipe_and_recover(devnet: &mut Devnet, end: u64) -> Result<f6
 
 /// Runs the `recovery` benchmark, with records as large as those of `wmall chain ingest`, and without a
 /// snapshot.
-pub(crate) async fn run(devnet: &mut Devnet, folder: &Path, report: &mut Report) -> Result<()> {
+pub(crate) async fn run(devnet: &mut Devnet, directory: &Path, report: &mut Report) -> Result<()> {
     load(
         devnet,
         &chain_of(devnet)?,
         Load {
             accounts: ACCOUNTS,
-            count: BYTES / PACKED,
-            bytes: PACKED,
+            count: TOTAL_RECORD_BYTES / PACKED_BYTES,
+            bytes: PACKED_BYTES,
         },
     )
     .await?;
     let end = wait_until_archived(devnet).await?;
 
-    prove_segments(devnet, folder, report).await?;
+    prove_segments(devnet, directory, report).await?;
     let seconds = wipe_and_recover(devnet, end).await?;
     let beside = format!("{end} blocks executed and written to its block log");
     report.plain(

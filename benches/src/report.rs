@@ -6,13 +6,13 @@ use std::time::Duration;
 pub(crate) struct Report(Vec<String>);
 
 /// Throughput and latency of many small calls.
-pub(crate) struct Calls {
+pub(crate) struct CallStats {
     pub(crate) per_second: f64,
     pub(crate) p50: Duration,
     pub(crate) p99: Duration,
 }
 
-impl Calls {
+impl CallStats {
     /// Summarizes the latencies of individual calls, which took `all` of wall-clock time in total.
     pub(crate) fn of(mut times: Vec<Duration>, all: Duration) -> Self {
         times.sort_unstable();
@@ -54,7 +54,7 @@ impl Report {
     }
 
     /// Adds a rate in calls per second, with the target rate `wanted`. Pass 0 for no target.
-    pub(crate) fn rate(&mut self, what: &str, calls: &Calls, wanted: f64) {
+    pub(crate) fn rate(&mut self, what: &str, calls: &CallStats, wanted: f64) {
         let ms = |d: Duration| d.as_secs_f64() * 1e3;
         let figure = format!("{:.0}/s", calls.per_second);
         let times = format!("p50 {:.1} ms, p99 {:.1} ms", ms(calls.p50), ms(calls.p99));
@@ -104,7 +104,7 @@ impl Report {
     }
 
     /// Adds a result that must be at least `wanted`.
-    pub(crate) fn number(&mut self, what: &str, figure: f64, wanted: f64, unit: &str) {
+    pub(crate) fn at_least(&mut self, what: &str, figure: f64, wanted: f64, unit: &str) {
         let verdict = if figure >= wanted {
             "reached"
         } else {

@@ -13,7 +13,7 @@ use wmall_ledger::{Council, FirstValidator, Genesis, NEWEST_PROTOCOL, Parameters
 use wmall_rbft::Time;
 
 use crate::report::Report;
-use crate::state::{Cost, key, pages};
+use crate::state::{UpdateCost, key, measure_updates};
 use crate::{env_or, memory, mib, snapshots};
 
 /// Returns a genesis without assets, whose council has one key.
@@ -40,8 +40,8 @@ pub(crate) fn genesis() -> Result<Genesis> {
 }
 
 /// Builds a validator's state, and takes a snapshot of it.
-fn snapshot(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -> Result<()> {
-    let trial = SnapshotTrial::new(folder, genesis.clone(), snapshots::leaves(leaves, false));
+fn snapshot(directory: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -> Result<()> {
+    let trial = SnapshotTrial::new(directory, genesis.clone(), snapshots::leaves(leaves, false));
     let trial = trial.map_err(|error| anyhow!(error))?;
 
     // Exclude the list of all keys, which only the benchmark needs, from the peak memory.
@@ -53,7 +53,7 @@ fn snapshot(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) 
 
     let beside = format!(
         "{:.0} MiB, peak memory {:.0} MiB",
-        mib(snapshots::bytes(files.iter())?),
+        mib(snapshots::total_bytes(files.iter())?),
         mib(peak)
     );
     report.plain(
@@ -63,20 +63,20 @@ fn snapshot(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) 
     );
 
     drop(trial);
-    Ok(std::fs::remove_dir_all(folder)?)
+    Ok(std::fs::remove_dir_all(directory)?)
 }
 
 /// Measures one size, and returns the microseconds per changed key.
-fn measure(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -> Result<f64> {
-    let Cost {
+fn measure(directory: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -> Result<f64> {
+    let UpdateCost {
         micros,
         written,
         memory,
         disk,
         restart,
         ..
-    } = pages(folder, leaves, key)?;
-    std::fs::remove_dir_all(folder)?;
+    } = measure_updates(directory, leaves, key)?;
+    std::fs::remove_dir_all(directory)?;
 
     let what = format!("time per changed key, {leaves} keys");
     report.plain(
@@ -92,18 +92,18 @@ fn measure(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -
         "",
     );
 
-    snapshot(folder, genesis, leaves, report)?;
+    snapshot(directory, genesis, leaves, report)?;
     Ok(micros)
 }
 
 /// Runs the `scale` benchmark.
-pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
+pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
     let genesis = &genesis()?;
     let leaves = env_or("WMALL_LEAVES", 100_000_000);
-    let folder = folder.join("state");
+    let directory = directory.join("state");
 
-    let small = measure(&folder, genesis, leaves / 10, report)?;
-    let large = measure(&folder, genesis, leaves, report)?;
+    let small = measure(&directory, genesis, leaves / 10, report)?;
+    let large = measure(&directory, genesis, leaves, report)?;
     report.at_most(
         "time per changed key, as a multiple of that in the smaller state",
         large / small,

@@ -18,13 +18,13 @@ use wmall_runtime::clock::now_ms;
 use wmall_runtime::random;
 use wmall_transport::{Endpoint, Target};
 
-use crate::operators::LIMIT;
+use crate::operators::TIMEOUT;
 
 /// Number of files generated and committed concurrently.
-const AT_ONCE: usize = 4;
+const CONCURRENT_FILES: usize = 4;
 
 /// Commits simulated files to the metadata.
-pub(crate) struct Simulated {
+pub(crate) struct SimulatedUploader {
     pub(crate) endpoint: Endpoint,
     pub(crate) member: Target,
     pub(crate) topology: Arc<Topology>,
@@ -33,28 +33,31 @@ pub(crate) struct Simulated {
     pub(crate) keys: BTreeMap<DiskId, SigningKey>,
 }
 
-impl Simulated {
+impl SimulatedUploader {
     /// Commits `files` files of 4096 chunks each.
     pub(crate) async fn commit(self, files: u64) -> Result<()> {
         let rows = &self.topology.pools.get(&self.pool).context("no pool")?.rows;
-        let ours = (0..).zip(rows).filter(|(_, row)| self.is_ours(row));
+        let ours = (0..)
+            .zip(rows)
+            .filter(|(_, row)| self.is_fully_simulated(row));
         let groups: Arc<[u32]> = ours.map(|(group, _)| group).collect();
 
         let this = Arc::new(self);
         let mut running = JoinSet::new();
-        for lane in 0..AT_ONCE as u64 {
+        for lane in 0..CONCURRENT_FILES as u64 {
             let this = this.clone();
             let groups = groups.clone();
             running.spawn(async move {
-                for number in (lane..files).step_by(AT_ONCE) {
+                for number in (lane..files).step_by(CONCURRENT_FILES) {
                     let maker = this.clone();
                     let groups = groups.clone();
                     let commit =
-                        tokio::task::spawn_blocking(move || maker.file(number, &groups)).await??;
+                        tokio::task::spawn_blocking(move || maker.commit_request(number, &groups))
+                            .await??;
 
                     let request = RequestId::new(now_ms(), random::bytes());
                     let call = MetadataRequest::Commit { request, commit }.into();
-                    match this.endpoint.call(&this.member, &call, LIMIT).await? {
+                    match this.endpoint.call(&this.member, &call, TIMEOUT).await? {
                         Response::Committed(outcome) if outcome.tickets == 0 => {}
                         other => bail!("{other:?}"),
                     }
@@ -67,12 +70,12 @@ impl Simulated {
     }
 
     /// Returns whether every disk of a replica set is simulated, so that all its receipts can be signed here.
-    fn is_ours(&self, row: &PgRow) -> bool {
+    fn is_fully_simulated(&self, row: &PgRow) -> bool {
         row.slots.iter().all(|disk| self.keys.contains_key(disk))
     }
 
     /// Builds the commit request for a file whose chunks fall into the given placement groups.
-    fn file(&self, number: u64, groups: &[u32]) -> Result<CommitRequest> {
+    fn commit_request(&self, number: u64, groups: &[u32]) -> Result<CommitRequest> {
         let bits = self
             .topology
             .pools
@@ -101,13 +104,13 @@ impl Simulated {
             let block = manifest
                 .root_block(Vec::new())
                 .context("the file has no manifest block")?;
-            let named = ChunkId::of(&block);
+            let block_id = ChunkId::of(&block);
             if self
                 .topology
-                .row_of(self.pool, &named)
-                .is_some_and(|(_, row)| self.is_ours(row))
+                .row_of(self.pool, &block_id)
+                .is_some_and(|(_, row)| self.is_fully_simulated(row))
             {
-                break (manifest.id(), (named, u32::try_from(block.len())?));
+                break (manifest.id(), (block_id, u32::try_from(block.len())?));
             }
             ids[0].0[31] += 1;
         };
@@ -158,7 +161,7 @@ impl Simulated {
                 .get(disk)
                 .context("no disk")?
                 .incarnation;
-            let promise = |&(chunk, length): &(ChunkId, u32)| Receipt {
+            let receipt = |&(chunk, length): &(ChunkId, u32)| Receipt {
                 disk: *disk,
                 incarnation,
                 upload,
@@ -169,9 +172,9 @@ impl Simulated {
                 digest: chunk.0,
                 length,
             };
-            let promises: Vec<Receipt> = chunks.iter().map(promise).collect();
+            let unsigned: Vec<Receipt> = chunks.iter().map(receipt).collect();
 
-            let signed = sign_together(&promises, &self.endpoint.cluster(), &self.keys[disk]);
+            let signed = sign_together(&unsigned, &self.endpoint.cluster(), &self.keys[disk]);
             receipts
                 .iter_mut()
                 .zip(signed)

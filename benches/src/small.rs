@@ -10,27 +10,27 @@ use wmall_client::{Client, Download, PutOptions, Source};
 use wmall_devnet::Devnet;
 use wmall_proto::{BucketName, ObjectName};
 
-use crate::processor::switches;
-use crate::report::Calls;
+use crate::processor::context_switches;
+use crate::report::CallStats;
 
 const FILES: usize = 2000;
 /// Number of times each file is fetched. A single pass would be too short to measure reliably.
-const GETS: usize = 5;
+const GETS_PER_FILE: usize = 5;
 pub(crate) const CLIENTS: usize = 32;
 /// Warm-up puts, enough for each client to have connected to nearly every node.
-const WARM: usize = CLIENTS * 12;
+const WARM_UP_PUTS: usize = CLIENTS * 12;
 pub(crate) const SIZE: usize = 16 << 10;
 
 /// Results of the small-file workload.
-pub(crate) struct Small {
-    pub(crate) puts: Calls,
-    pub(crate) gets: Calls,
+pub(crate) struct SmallFileResults {
+    pub(crate) puts: CallStats,
+    pub(crate) gets: CallStats,
     /// Context switches per put and per get.
     pub(crate) switches: [f64; 2],
 }
 
 /// Puts all files into a new bucket, then gets them by name.
-pub(crate) async fn run(devnet: &Devnet, bucket: &str) -> Result<Small> {
+pub(crate) async fn run(devnet: &Devnet, bucket: &str) -> Result<SmallFileResults> {
     measure(&clients(devnet, bucket).await?, put, get).await
 }
 
@@ -64,25 +64,28 @@ pub(crate) async fn measure<C, P, G>(
     clients: &[C],
     put: impl Fn(C, String) -> P + Copy + Send + 'static,
     get: impl Fn(C, String) -> G + Copy + Send + 'static,
-) -> Result<Small>
+) -> Result<SmallFileResults>
 where
     C: Clone + Send + 'static,
     P: Future<Output = Result<()>> + Send + 'static,
     G: Future<Output = Result<()>> + Send + 'static,
 {
-    each(clients, "warm", (WARM, FILES), put).await?;
+    time_calls(clients, "warm", WARM_UP_PUTS, FILES, put).await?;
 
-    let at_first = switches()?;
-    let puts = each(clients, "file", (FILES, FILES), put).await?;
-    let between = switches()?;
-    let gets = each(clients, "file", (FILES * GETS, FILES), get).await?;
+    let at_first = context_switches()?;
+    let puts = time_calls(clients, "file", FILES, FILES, put).await?;
+    let between = context_switches()?;
+    let gets = time_calls(clients, "file", FILES * GETS_PER_FILE, FILES, get).await?;
 
     let of_puts = (between - at_first) as f64;
-    let of_gets = (switches()? - between) as f64;
-    Ok(Small {
+    let of_gets = (context_switches()? - between) as f64;
+    Ok(SmallFileResults {
         puts,
         gets,
-        switches: [of_puts / FILES as f64, of_gets / (FILES * GETS) as f64],
+        switches: [
+            of_puts / FILES as f64,
+            of_gets / (FILES * GETS_PER_FILE) as f64,
+        ],
     })
 }
 
@@ -132,12 +135,13 @@ pub(crate) async fn read(mut download: Download) -> Result<()> {
 }
 
 /// Distributes `count` calls for `files` names among the clients, and times each call.
-pub(crate) async fn each<C, F, R>(
+pub(crate) async fn time_calls<C, F, R>(
     clients: &[C],
     prefix: &'static str,
-    (count, files): (usize, usize),
+    count: usize,
+    files: usize,
     call: F,
-) -> Result<Calls>
+) -> Result<CallStats>
 where
     C: Clone + Send + 'static,
     F: Fn(C, String) -> R + Copy + Send + 'static,
@@ -163,5 +167,5 @@ where
     while let Some(done) = running.join_next().await {
         times.extend(done??);
     }
-    Ok(Calls::of(times, started.elapsed()))
+    Ok(CallStats::of(times, started.elapsed()))
 }

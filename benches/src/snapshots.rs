@@ -19,9 +19,9 @@ use wmall_proto::rpc::Ack;
 use crate::report::Report;
 use crate::{env_or, mib};
 
-const VALUE: usize = 48;
+const VALUE_BYTES: usize = 48;
 /// One in this many leaves changes between the two snapshots. All changes are in the first tenth of the keys.
-const CHANGED: usize = 100;
+const LEAVES_PER_CHANGE: usize = 100;
 
 /// Generates the leaves of a state in key order. With `is_second`, some values differ.
 pub(crate) fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, Vec<u8>)> {
@@ -30,12 +30,14 @@ pub(crate) fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, 
         .collect();
     keys.sort_unstable();
 
-    let changed = keys.len() / CHANGED;
+    let changed = keys.len() / LEAVES_PER_CHANGE;
     keys.into_iter().enumerate().map(move |(n, key)| {
-        let is_changed = is_second && n % (CHANGED / 10) == 0 && n / (CHANGED / 10) < changed;
+        let is_changed = is_second
+            && n % (LEAVES_PER_CHANGE / 10) == 0
+            && n / (LEAVES_PER_CHANGE / 10) < changed;
         (
             key,
-            [&key[..], &[u8::from(is_changed); VALUE - 32]].concat(),
+            [&key[..], &[u8::from(is_changed); VALUE_BYTES - 32]].concat(),
         )
     })
 }
@@ -60,14 +62,14 @@ async fn put(devnet: &Devnet, files: &[(FileId, PathBuf)]) -> Result<f64> {
     Ok(took)
 }
 
-pub(crate) fn bytes<'a>(files: impl Iterator<Item = &'a (FileId, PathBuf)>) -> Result<u64> {
+pub(crate) fn total_bytes<'a>(files: impl Iterator<Item = &'a (FileId, PathBuf)>) -> Result<u64> {
     files
         .map(|(_, path)| Ok(std::fs::metadata(path)?.len()))
         .sum()
 }
 
 /// Runs the `snapshots` benchmark.
-pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> Result<()> {
+pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) -> Result<()> {
     let count = env_or("WMALL_LEAVES", 1_000_000);
     let config = ClientConfig::load(&devnet.layout().client())?;
     let genesis = GenesisFiles::new(
@@ -78,13 +80,17 @@ pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> 
     )
     .load()?;
     let failed = |error: Box<dyn std::error::Error + Send + Sync>| anyhow!(error);
-    let trial = SnapshotTrial::new(&folder.join("first"), genesis.clone(), leaves(count, false));
+    let trial = SnapshotTrial::new(
+        &directory.join("first"),
+        genesis.clone(),
+        leaves(count, false),
+    );
     let trial = trial.map_err(failed)?;
 
     let started = Instant::now();
     let first = trial.take().map_err(failed)?;
     let took = started.elapsed().as_secs_f64();
-    let size = bytes(first.iter())?;
+    let size = total_bytes(first.iter())?;
     let sent = put(devnet, &first).await?;
 
     let rate = |seconds: f64| mib(size) / seconds;
@@ -102,7 +108,7 @@ pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> 
     );
 
     let started = Instant::now();
-    trial.restore(&folder.join("restored")).map_err(failed)?;
+    trial.restore(&directory.join("restored")).map_err(failed)?;
     let restored = count as f64 / started.elapsed().as_secs_f64();
     report.plain(
         "leaves restored and verified",
@@ -110,13 +116,13 @@ pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> 
         "",
     );
     drop(trial);
-    std::fs::remove_dir_all(folder.join("restored"))?;
+    std::fs::remove_dir_all(directory.join("restored"))?;
 
-    let second =
-        SnapshotTrial::new(&folder.join("second"), genesis, leaves(count, true)).map_err(failed)?;
+    let second = SnapshotTrial::new(&directory.join("second"), genesis, leaves(count, true))
+        .map_err(failed)?;
     let files = second.take().map_err(failed)?;
     let known: BTreeSet<FileId> = first.iter().map(|(file, _)| *file).collect();
-    let new = bytes(files.iter().filter(|(file, _)| !known.contains(file)))?;
+    let new = total_bytes(files.iter().filter(|(file, _)| !known.contains(file)))?;
     let share = 100.0 * new as f64 / size as f64;
     report.at_most(
         "new data in a second snapshot, after changing 1% of the leaves within a tenth of the key range",

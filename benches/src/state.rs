@@ -15,15 +15,15 @@ use crate::report::Report;
 use crate::{env_or, memory, mib};
 
 /// Keys changed per round.
-const CHANGES: u64 = 10_000;
+const CHANGES_PER_ROUND: u64 = 10_000;
 /// Keys per batch when the state is first filled.
-const FILLED: usize = 100_000;
-const VALUE: usize = 48;
+const FILL_BATCH_KEYS: usize = 100_000;
+const VALUE_BYTES: usize = 48;
 
 /// State pages in the same storage engine that validators use.
-struct Disk(Buffered<LsmStore>);
+struct DiskPages(Buffered<LsmStore>);
 
-impl Pages for Disk {
+impl Pages for DiskPages {
     fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
         self.0
             .get(&encode(id))
@@ -32,16 +32,16 @@ impl Pages for Disk {
 }
 
 /// State pages read through the cache of upper pages, as a validator reads them.
-struct Cached<'a>(&'a UpperPages, &'a Disk);
+struct CachedPages<'a>(&'a UpperPages, &'a DiskPages);
 
-impl Pages for Cached<'_> {
+impl Pages for CachedPages<'_> {
     fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
         self.0.page(id, self.1)
     }
 }
 
 /// A function that maps a number to a key.
-type Numbered = fn(u64) -> Key;
+type KeyGenerator = fn(u64) -> Key;
 
 /// Returns a uniformly distributed key.
 pub(crate) fn key(n: u64) -> Key {
@@ -58,7 +58,7 @@ fn key_of_account(n: u64) -> Key {
 }
 
 /// Returns all keys of a state, sorted so that filling it writes each page once.
-fn keys(leaves: u64, key: Numbered) -> Vec<Key> {
+fn keys(leaves: u64, key: KeyGenerator) -> Vec<Key> {
     let mut all: Vec<Key> = (0..leaves).map(key).collect();
     all.sort_unstable();
     all
@@ -67,16 +67,16 @@ fn keys(leaves: u64, key: Numbered) -> Vec<Key> {
 /// Returns the number of measured rounds. A large state gets more, so that several compactions occur during
 /// the run.
 fn rounds(leaves: u64) -> u64 {
-    (3 * leaves / 10 / CHANGES).clamp(100, 600)
+    (3 * leaves / 10 / CHANGES_PER_ROUND).clamp(100, 600)
 }
 
 /// Returns the keys that change in a round. Both keys of an account change together.
-fn changed(round: u64, leaves: u64, key: Numbered) -> impl Iterator<Item = Key> {
-    (0..CHANGES).map(move |n| key((n / 2 * 2 * 7919 + round * 104_728 + n % 2) % leaves))
+fn changed(round: u64, leaves: u64, key: KeyGenerator) -> impl Iterator<Item = Key> {
+    (0..CHANGES_PER_ROUND).map(move |n| key((n / 2 * 2 * 7919 + round * 104_728 + n % 2) % leaves))
 }
 
 /// Measured cost of state updates.
-pub(crate) struct Cost {
+pub(crate) struct UpdateCost {
     /// Microseconds per changed key.
     pub(crate) micros: f64,
     /// Bytes of changed pages per changed key.
@@ -112,12 +112,18 @@ fn size_of_directory(directory: &Path) -> Result<u64> {
 }
 
 /// Fills a state with `leaves` keys, and measures updates of it.
-pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
-    let disk = Disk(Buffered::write_back(LsmStore::create_anew(folder)?));
+pub(crate) fn measure_updates(
+    directory: &Path,
+    leaves: u64,
+    key: KeyGenerator,
+) -> Result<UpdateCost> {
+    let disk = DiskPages(Buffered::write_back(LsmStore::create_anew(directory)?));
     let upper = UpperPages::default();
     let change = |keys: &mut dyn Iterator<Item = Key>, value: u8| -> Result<usize> {
-        let writes: Writes = keys.map(|key| (key, Some(vec![value; VALUE]))).collect();
-        let pages = update(&Cached(&upper, &disk), &writes)?.pages;
+        let writes: Writes = keys
+            .map(|key| (key, Some(vec![value; VALUE_BYTES])))
+            .collect();
+        let pages = update(&CachedPages(&upper, &disk), &writes)?.pages;
         upper.note(&pages);
         let bytes = pages.values().flatten().map(Vec::len).sum();
         let changes: Changes = pages
@@ -128,7 +134,7 @@ pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
         Ok(bytes)
     };
 
-    for some in keys(leaves, key).chunks(FILLED) {
+    for some in keys(leaves, key).chunks(FILL_BATCH_KEYS) {
         change(&mut some.iter().copied(), 0)?;
     }
     disk.0.flush();
@@ -143,21 +149,21 @@ pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
 
     // Flush, so that the measured interval both starts and ends with all pages on disk.
     disk.0.flush();
-    let count = (CHANGES * rounds(leaves)) as f64;
+    let count = (CHANGES_PER_ROUND * rounds(leaves)) as f64;
     let micros = started.elapsed().as_secs_f64() * 1e6 / count;
     let written = (written()? - written_before) / count;
 
     let root = update(&disk, &Writes::new())?.root;
     drop(disk);
-    let size = size_of_directory(folder)?;
+    let size = size_of_directory(directory)?;
     let started = Instant::now();
-    let disk = Disk(Buffered::write_back(LsmStore::open(folder)?));
+    let disk = DiskPages(Buffered::write_back(LsmStore::open(directory)?));
     ensure!(
         update(&disk, &Writes::new())?.root == root,
         "the state root changed after a restart"
     );
 
-    Ok(Cost {
+    Ok(UpdateCost {
         micros,
         bytes: bytes as f64 / count,
         written,
@@ -197,7 +203,7 @@ fn jellyfish(leaves: u64) -> Result<f64> {
     let mut version = 0;
     let mut change = |keys: &mut dyn Iterator<Item = Key>| -> Result<()> {
         let values: BTreeMap<Key, Option<Vec<u8>>> = keys
-            .map(|key| (key, Some(vec![version as u8; VALUE])))
+            .map(|key| (key, Some(vec![version as u8; VALUE_BYTES])))
             .collect();
         let values = values.into_iter().map(|(key, value)| (KeyHash(key), value));
         let (_, batch) = tree.put_value_set(values, version)?;
@@ -207,7 +213,7 @@ fn jellyfish(leaves: u64) -> Result<f64> {
         Ok(())
     };
 
-    for some in keys(leaves, key).chunks(FILLED) {
+    for some in keys(leaves, key).chunks(FILL_BATCH_KEYS) {
         change(&mut some.iter().copied())?;
     }
 
@@ -215,21 +221,21 @@ fn jellyfish(leaves: u64) -> Result<f64> {
     for round in 0..rounds(leaves) {
         change(&mut changed(round, leaves, key))?;
     }
-    Ok(started.elapsed().as_secs_f64() * 1e6 / (CHANGES * rounds(leaves)) as f64)
+    Ok(started.elapsed().as_secs_f64() * 1e6 / (CHANGES_PER_ROUND * rounds(leaves)) as f64)
 }
 
 /// Runs the `state` benchmark.
-pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
+pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
     let leaves = env_or("WMALL_LEAVES", 1_000_000);
-    let Cost {
+    let UpdateCost {
         micros,
         bytes,
         written,
         memory,
         restart,
         ..
-    } = pages(&folder.join("state"), leaves, key)?;
-    let of_account = pages(&folder.join("accounts"), leaves, key_of_account)?.micros;
+    } = measure_updates(&directory.join("state"), leaves, key)?;
+    let of_account = measure_updates(&directory.join("accounts"), leaves, key_of_account)?.micros;
 
     let what = format!("time per changed key, {leaves} keys, 10,000 changes per checkpoint");
     report.at_most(&what, micros, 8.0, "µs");

@@ -7,20 +7,20 @@ use wmall_chain_runtime::{assets, members, reserve, settlement};
 use wmall_ledger::{AccountId, AssetId};
 use wmall_rbft::PublicKey;
 
-use crate::execution::Ledger;
+use crate::execution::InMemoryLedger;
 use crate::median;
 use crate::report::Report;
 use crate::state::key;
 
 const MERCHANTS: u64 = 10_000;
 /// Transactions per block.
-const BLOCK: usize = 1000;
+const TRANSACTIONS_PER_BLOCK: usize = 1000;
 const DEPOSIT: u64 = 1_000_000;
 const PERIOD_MS: u64 = 30 * 86_400_000;
 
 /// Runs the part of the `points` benchmark that needs no cluster.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
-    let (mut ledger, council) = Ledger::new()?;
+    let (mut ledger, council) = InMemoryLedger::new()?;
     let gateway = key(MERCHANTS);
     let admit = |key: &PublicKey, role| {
         members::Act::Admit {
@@ -67,15 +67,16 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         ]);
     }
     setup
-        .chunks(BLOCK)
+        .chunks(TRANSACTIONS_PER_BLOCK)
         .try_for_each(|actions| ledger.run(actions).map(drop))?;
 
     let transfer = |number| assets::Act::Transfer {
         asset: AssetId(0),
         outputs: vec![(AccountId::of(&key(number + 1)), 1)],
     };
-    let transfers =
-        Vec::from_iter((0..BLOCK as u64).map(|number| (key(number), transfer(number).body())));
+    let transfers = Vec::from_iter(
+        (0..TRANSACTIONS_PER_BLOCK as u64).map(|number| (key(number), transfer(number).body())),
+    );
     let quiet = median(
         (0..9)
             .map(|_| Ok(ledger.run(&transfers)?.0))

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use wmall_devnet::Devnet;
 
-use crate::memory::watched;
+use crate::memory::run_with_peak_memory;
 use crate::report::Report;
 use crate::small::content;
 
@@ -22,7 +22,8 @@ pub(crate) fn run(
     let config = devnet.layout().client().display().to_string();
     let wmall = |args: &[&str]| {
         let begun = Instant::now();
-        let (memory, _) = watched(binary, &[&["--config", &config, "-q"], args].concat())?;
+        let (memory, _) =
+            run_with_peak_memory(binary, &[&["--config", &config, "-q"], args].concat())?;
         anyhow::Ok((begun.elapsed().as_secs_f64(), memory))
     };
     wmall(&["bucket", "create", "sync"])?;

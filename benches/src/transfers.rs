@@ -11,7 +11,7 @@ use crate::ledger::{ACCOUNTS, LOAD_TIMEOUT, chain_of, load_from, signed};
 
 const ASSET: AssetId = AssetId(0);
 /// Approximate size of a transfer in bytes.
-const BYTES: usize = 256;
+const TRANSFER_BYTES: usize = 256;
 
 pub(crate) fn payment(outputs: Vec<(AccountId, u64)>) -> Body {
     Act::Transfer {
@@ -22,7 +22,11 @@ pub(crate) fn payment(outputs: Vec<(AccountId, u64)>) -> Body {
 }
 
 /// Creates accounts that each have `units`.
-pub(crate) async fn funded(devnet: &Devnet, accounts: usize, units: u64) -> Result<Vec<KeyFile>> {
+pub(crate) async fn funded_accounts(
+    devnet: &Devnet,
+    accounts: usize,
+    units: u64,
+) -> Result<Vec<KeyFile>> {
     let config = ClientConfig::load(&devnet.layout().client())?;
     let config = config
         .chain
@@ -44,7 +48,7 @@ pub(crate) async fn funded(devnet: &Devnet, accounts: usize, units: u64) -> Resu
 /// Funds new accounts, lets them pay each other, and returns the transfers per second. `shop` gets every tenth payment.
 pub(crate) async fn rate(devnet: &Devnet, count: usize, shop: Option<AccountId>) -> Result<f64> {
     let chain = chain_of(devnet)?;
-    let keys = funded(devnet, ACCOUNTS, count.div_ceil(ACCOUNTS) as u64 + 1).await?;
+    let keys = funded_accounts(devnet, ACCOUNTS, count.div_ceil(ACCOUNTS) as u64 + 1).await?;
 
     let transfer = |key: &KeyFile, nonce: u64| {
         let [low, high, ..] = key.public();
@@ -54,7 +58,9 @@ pub(crate) async fn rate(devnet: &Devnet, count: usize, shop: Option<AccountId>)
             .unwrap_or_else(|| keys[at % ACCOUNTS].account());
         signed(&chain, key, nonce, payment(vec![(payee, 1)]))
     };
-    Ok(load_from(devnet, &chain, (&keys, count, BYTES), transfer)
-        .await?
-        .rate)
+    Ok(
+        load_from(devnet, &chain, &keys, count, TRANSFER_BYTES, transfer)
+            .await?
+            .rate,
+    )
 }

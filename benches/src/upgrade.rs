@@ -6,7 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::Result;
 use wmall_devnet::Devnet;
 
-use crate::backfill::{LIMIT, MEASURED, gets, is_fully_redundant, put_small, readers, wait};
+use crate::backfill::{
+    MEASURE_TIME, STEP_TIMEOUT, is_fully_redundant, measure_gets, put_small, readers,
+    wait_for_status,
+};
 use crate::report::Report;
 
 /// Measures gets before and during a restart of all nodes. Metadata nodes go first, as the upgrade guide
@@ -14,12 +17,12 @@ use crate::report::Report;
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let store = devnet.connect().await?;
     let files = put_small(&store).await?;
-    wait(&store, "full redundancy", is_fully_redundant).await?;
+    wait_for_status(&store, "full redundancy", is_fully_redundant).await?;
 
-    let over = Arc::new(AtomicBool::new(false));
-    let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
+    let stop = Arc::new(AtomicBool::new(false));
+    let before = measure_gets(readers(devnet).await?, &files, MEASURE_TIME, &stop).await?;
 
-    let again = readers(devnet).await?;
+    let new_readers = readers(devnet).await?;
     let names: Vec<String> = devnet
         .nodes()
         .into_iter()
@@ -29,12 +32,15 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         for name in &names {
             devnet.stop(name)?;
             devnet.start(name, false).await?;
-            wait(&store, "full redundancy", is_fully_redundant).await?;
+            wait_for_status(&store, "full redundancy", is_fully_redundant).await?;
         }
-        over.store(true, Ordering::Relaxed);
+        stop.store(true, Ordering::Relaxed);
         anyhow::Ok(())
     };
-    let (during, replaced) = tokio::join!(gets(again, &files, (LIMIT, &over)), replacing);
+    let (during, replaced) = tokio::join!(
+        measure_gets(new_readers, &files, STEP_TIMEOUT, &stop),
+        replacing
+    );
     replaced?;
     let during = during?;
     store.close().await;

@@ -7,10 +7,10 @@ use std::time::Instant;
 use wmall_rbft::Time;
 
 /// Slew rate: the clock is corrected by at most one millisecond per this many elapsed milliseconds.
-const SLEW: u64 = 200;
+const SLEW_PERIOD_MS: u64 = 200;
 
 #[derive(Debug)]
-struct Reading {
+struct ClockReading {
     at: Instant,
     time_ms: u64,
     /// Elapsed milliseconds that do not yet add up to a correction step.
@@ -19,12 +19,12 @@ struct Reading {
 
 /// A monotonic clock that slowly follows the wall clock.
 #[derive(Debug)]
-pub(crate) struct Clock(Mutex<Reading>);
+pub(crate) struct Clock(Mutex<ClockReading>);
 
 impl Clock {
     /// Creates a clock set to the current wall-clock time.
     pub(crate) fn new() -> Self {
-        Self(Mutex::new(Reading {
+        Self(Mutex::new(ClockReading {
             at: Instant::now(),
             time_ms: wmall_runtime::clock::now_ms(),
             rest_ms: 0,
@@ -43,21 +43,21 @@ impl Clock {
     }
 }
 
-impl Reading {
+impl ClockReading {
     /// Advances the clock to the instant `at`, slews it towards `wall_ms`, and returns the new
     /// time.
     fn read(&mut self, at: Instant, wall_ms: u64) -> u64 {
-        let passed = at.saturating_duration_since(self.at).as_millis() as u64;
+        let elapsed_ms = at.saturating_duration_since(self.at).as_millis() as u64;
         // Carry the fraction of a millisecond over to the next reading.
-        self.at += std::time::Duration::from_millis(passed);
+        self.at += std::time::Duration::from_millis(elapsed_ms);
 
-        let plain = self.time_ms + passed;
-        let step = (self.rest_ms + passed) / SLEW;
-        self.rest_ms = (self.rest_ms + passed) % SLEW;
-        self.time_ms = if wall_ms > plain {
-            plain + step.min(wall_ms - plain)
+        let uncorrected = self.time_ms + elapsed_ms;
+        let step = (self.rest_ms + elapsed_ms) / SLEW_PERIOD_MS;
+        self.rest_ms = (self.rest_ms + elapsed_ms) % SLEW_PERIOD_MS;
+        self.time_ms = if wall_ms > uncorrected {
+            uncorrected + step.min(wall_ms - uncorrected)
         } else {
-            plain - step.min(plain - wall_ms).min(passed)
+            uncorrected - step.min(uncorrected - wall_ms).min(elapsed_ms)
         };
         self.time_ms
     }
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wall_clock_that_jumps_is_followed_slowly_however_often_it_is_read() {
+    fn clock_slews_equally_at_any_read_rate() {
         let start = Instant::now();
         for (jump, every_ms) in [
             (3_600_000i64, 1),
@@ -78,7 +78,7 @@ mod tests {
             (-3_600_000, 1),
             (-3_600_000, 1000),
         ] {
-            let mut clock = Reading {
+            let mut clock = ClockReading {
                 at: start,
                 time_ms: 10_000_000,
                 rest_ms: 0,
@@ -89,15 +89,15 @@ mod tests {
                 let wall = (10_000_000 + passed as i64 + jump) as u64;
                 let now = clock.read(start + Duration::from_millis(passed), wall);
                 assert!(
-                    (now - last).abs_diff(every_ms) <= every_ms.div_ceil(SLEW),
+                    (now - last).abs_diff(every_ms) <= every_ms.div_ceil(SLEW_PERIOD_MS),
                     "{}",
                     now - last
                 );
                 last = now;
             }
 
-            let towards = last as i64 - 11_000_000;
-            assert_eq!(towards, jump.signum() * 5_000);
+            let correction_ms = last as i64 - 11_000_000;
+            assert_eq!(correction_ms, jump.signum() * 5_000);
         }
     }
 }

@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_relative_to_the_file_and_wildcard_advertise_is_rejected() {
+    fn load_resolves_paths_and_validates_advertise() {
         let directory = tempfile::tempdir().unwrap();
         let load = |more: &str| {
             let path = directory.path().join("validator.toml");

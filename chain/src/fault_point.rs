@@ -23,19 +23,19 @@ pub(crate) enum FaultPoint {
 }
 
 #[cfg(feature = "testing")]
-static FATAL: std::sync::OnceLock<String> = std::sync::OnceLock::new();
+static ABORT_POINT: std::sync::OnceLock<String> = std::sync::OnceLock::new();
 
 /// Makes the process exit without cleanup at the fault point with this name, such as `StateBuilt`.
 #[cfg(feature = "testing")]
 pub fn abort_at(point: &str) {
-    let _ = FATAL.set(point.into());
+    let _ = ABORT_POINT.set(point.into());
 }
 
 impl FaultPoint {
     /// Exits the process if a test selected this fault point.
     pub(crate) fn reach(self) {
         #[cfg(feature = "testing")]
-        if FATAL
+        if ABORT_POINT
             .get()
             .is_some_and(|point| *point == format!("{self:?}"))
         {

@@ -31,11 +31,11 @@ impl Checker for KnownSignatures {
     fn check(&self, key: &PublicKey, bytes: &[u8], signature: &wmall_rbft::Signature) -> bool {
         let mut hasher = blake3::Hasher::new();
         hasher.update(key).update(signature).update(bytes);
-        let name = *hasher.finalize().as_bytes();
+        let cache_key = *hasher.finalize().as_bytes();
 
-        let is_good = self.0.get(&name).is_some() || Zip215.check(key, bytes, signature);
+        let is_good = self.0.get(&cache_key).is_some() || Zip215.check(key, bytes, signature);
         if is_good {
-            self.0.insert(name, ());
+            self.0.insert(cache_key, ());
         }
         is_good
     }
@@ -73,23 +73,23 @@ impl BatchChecker {
 }
 
 /// A decoded transaction with its id.
-pub(crate) type Identified = (Transaction, TransactionId);
+pub(crate) type TransactionWithId = (Transaction, TransactionId);
 
 /// Decodes transactions, and runs all checks that do not need the state. Returns a result for each.
 pub(crate) fn check_each<B: AsRef<[u8]>>(
     chain: &ChainId,
     all: &[B],
-) -> Vec<Result<Identified, Rejected>> {
-    let together = BatchChecker::default();
+) -> Vec<Result<TransactionWithId, Rejected>> {
+    let batch_checker = BatchChecker::default();
     let check = |checker: &dyn Checker| -> Vec<_> {
         all.iter()
             .map(|bytes| Transaction::check_with_id(bytes.as_ref(), chain, checker))
             .collect()
     };
-    let checked = check(&together);
+    let checked = check(&batch_checker);
 
     // If batch verification fails, verify one by one to find the bad signatures.
-    if together.verify_all() {
+    if batch_checker.verify_all() {
         checked
     } else {
         check(&Zip215)
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_that_is_known_vouches_for_nothing_else() {
+    fn cached_signature_is_bound_to_key_and_message() {
         let known = KnownSignatures::default();
         let key = KeyFile::generate().unwrap();
         let signature = wmall_rbft::Signer::sign(&key.signer(), b"vote");
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_signature_is_found_among_good_ones() {
+    fn bad_signature_is_found_among_good_ones() {
         let chain = ChainId(Digest([7; 32]));
         let key = KeyFile::generate().unwrap();
         let body = Body {

@@ -15,11 +15,11 @@ pub(crate) struct ConsensusReport {
     /// This validator's index in the validator set, or `None` for a follower.
     pub(crate) seat: Option<u16>,
     /// The number of validators.
-    pub(crate) size: usize,
+    pub(crate) validator_count: usize,
     /// The height up to which consensus regards the chain as archived.
     pub(crate) persisted: u64,
     /// The `state` that the status reports, such as `active`.
-    pub(crate) doing: &'static str,
+    pub(crate) state: &'static str,
     /// Whether the validator has lost its vote log and has not rejoined yet.
     pub(crate) has_lost_votes: bool,
     /// Number of this validator's batches that are not in an executed block yet.
@@ -55,12 +55,12 @@ impl ConsensusStatus {
 
     /// Whether this validator is still waiting for responses from a quorum of peers.
     pub(crate) fn is_isolated(&self) -> bool {
-        matches!(self.report().doing, "" | "negotiating" | "locating")
+        matches!(self.report().state, "" | "negotiating" | "locating")
     }
 
     /// Whether a quorum has certified a state or a history that differs from the ledger's.
     pub(crate) fn is_diverged(&self, ledger: &Ledger) -> bool {
-        ledger.fork().is_some() || self.report().doing == "diverged"
+        ledger.fork().is_some() || self.report().state == "diverged"
     }
 
     /// Returns the height up to which consensus regards the chain as archived.

@@ -25,9 +25,9 @@ pub use trial::SnapshotTrial;
 type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Timeout for one call. Some calls wait for blocks, which never come here.
-const PATIENCE: Duration = Duration::from_millis(50);
+const CALL_TIMEOUT: Duration = Duration::from_millis(50);
 
-fn reads<T: Encode + Decode<()>>(bytes: &[u8]) {
+fn assert_canonical<T: Encode + Decode<()>>(bytes: &[u8]) {
     if let Ok(value) = decode::<T>(bytes) {
         assert_eq!(
             encode(&value),
@@ -48,10 +48,10 @@ pub fn read_any_frame(bytes: &[u8]) {
         );
     }
 
-    reads::<Hello>(bytes);
-    reads::<Request>(bytes);
-    reads::<Response>(bytes);
-    reads::<StoredBlock>(bytes);
+    assert_canonical::<Hello>(bytes);
+    assert_canonical::<Request>(bytes);
+    assert_canonical::<Response>(bytes);
+    assert_canonical::<StoredBlock>(bytes);
 }
 
 /// The RPC API of a validator without peers, for fuzzing.
@@ -81,8 +81,9 @@ impl Interface {
             return;
         };
 
-        let asked =
-            async { tokio::time::timeout(PATIENCE, self.methods.raw_json_request(text, 1)).await };
+        let asked = async {
+            tokio::time::timeout(CALL_TIMEOUT, self.methods.raw_json_request(text, 1)).await
+        };
         if let Ok(Ok((answer, _))) = self.runtime.block_on(asked) {
             let answer: serde_json::Value = serde_json::from_str(answer.get()).unwrap_or_default();
             assert!(

@@ -39,13 +39,13 @@ mod payments;
 mod sdk;
 mod snapshots;
 
-pub(crate) const LONG: Duration = Duration::from_secs(60);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(crate) struct Running {
+pub(crate) struct RunningValidator {
     shutdown: Shutdown,
     task: JoinHandle<Result<(), RunError>>,
     /// Receives the validator's parts for each attempt to start it.
-    inside: mpsc::Receiver<oneshot::Receiver<Weak<Parts>>>,
+    parts_receivers: mpsc::Receiver<oneshot::Receiver<Weak<Parts>>>,
 }
 
 /// A test chain whose validators run in this process and are addressed by index.
@@ -56,19 +56,19 @@ pub(crate) struct Chain {
     pub(crate) genesis: Genesis,
     user: KeyFile,
     pub(crate) configs: Vec<Config>,
-    running: Vec<Option<Running>>,
+    running: Vec<Option<RunningValidator>>,
 }
 
-/// Polls until a condition holds. Panics with `what` after [`LONG`].
+/// Polls until a condition holds. Panics with `what` after [`TEST_TIMEOUT`].
 pub(crate) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = tokio::time::Instant::now() + LONG;
+    let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     while !holds() {
         assert!(tokio::time::Instant::now() < deadline, "{what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-fn free(count: usize) -> Vec<SocketAddr> {
+fn free_addresses(count: usize) -> Vec<SocketAddr> {
     (0..count).map(|_| ports::free().unwrap()).collect()
 }
 
@@ -76,7 +76,7 @@ fn free(count: usize) -> Vec<SocketAddr> {
 fn configure(root: &Path, i: usize) -> Config {
     let home = root.join(format!("validator-{i}"));
     std::fs::create_dir(&home).unwrap();
-    let addresses = free(2);
+    let addresses = free_addresses(2);
     let raw = RawConfig {
         genesis: root.join("genesis"),
         key: home.join("validator.key"),
@@ -96,7 +96,7 @@ fn configure(root: &Path, i: usize) -> Config {
 }
 
 /// Returns a chain file in which `user` is the whole council and owns all units of the only asset.
-fn first_chain(user: &KeyFile) -> ChainFile {
+fn default_chain_file(user: &KeyFile) -> ChainFile {
     ChainFile {
         version: Genesis::version_for(wmall_ledger::NEWEST_PROTOCOL),
         archive: ArchiveEntry::None,
@@ -130,7 +130,7 @@ impl Chain {
         let root = tempfile::tempdir().unwrap();
         let user = KeyFile::generate().unwrap();
         let files = GenesisFiles::new(&root.path().join("genesis"));
-        let mut file = first_chain(&user);
+        let mut file = default_chain_file(&user);
         change(&mut file);
         let archive = file.archive;
         files.create(&file).unwrap();
@@ -167,7 +167,7 @@ impl Chain {
     }
 
     /// Adds a node that is not in the validator set, and returns its number.
-    fn add(&mut self) -> usize {
+    fn add_follower(&mut self) -> usize {
         let added = self.configs.len();
         let mut config = configure(self.root.path(), added);
         config.raw.archive = self.configs[0].raw.archive.clone();
@@ -178,7 +178,7 @@ impl Chain {
     }
 
     /// Makes every node allow only this follower, from its next start.
-    fn allow(&mut self, follower: usize) {
+    fn allow_follower(&mut self, follower: usize) {
         let allow = vec![Hex(KeyFile::load(&self.configs[follower].raw.key)
             .unwrap()
             .public())];
@@ -209,7 +209,7 @@ impl Chain {
             loop {
                 let disks = disk
                     .as_ref()
-                    .map_or_else(|| real_disks(&config.raw.data_dir), crash::folders);
+                    .map_or_else(|| real_disks(&config.raw.data_dir), crash::simulated_disks);
                 let (inside, parts) = oneshot::channel();
                 let _ = tries.send(parts);
                 match run_on(config.clone(), disks, stop.clone(), inside).await {
@@ -224,18 +224,23 @@ impl Chain {
             }
         });
 
-        self.running[i] = Some(Running {
+        self.running[i] = Some(RunningValidator {
             shutdown,
             task,
-            inside,
+            parts_receivers: inside,
         });
     }
 
     /// Starts a validator, and returns its parts.
-    pub(crate) async fn start_open(&mut self, i: usize) -> Arc<Parts> {
+    pub(crate) async fn start_with_parts(&mut self, i: usize) -> Arc<Parts> {
         self.start(i);
         self.client(i).await;
-        let last = self.running[i].as_ref().unwrap().inside.try_iter().last();
+        let last = self.running[i]
+            .as_ref()
+            .unwrap()
+            .parts_receivers
+            .try_iter()
+            .last();
         last.unwrap().await.unwrap().upgrade().unwrap()
     }
 
@@ -251,10 +256,10 @@ impl Chain {
 
     pub(crate) async fn client(&self, i: usize) -> WsClient {
         let url = format!("ws://{}", self.rpc(i));
-        let deadline = tokio::time::Instant::now() + LONG;
+        let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         loop {
             match WsClientBuilder::default()
-                .request_timeout(LONG * 2)
+                .request_timeout(TEST_TIMEOUT * 2)
                 .build(&url)
                 .await
             {
@@ -273,7 +278,7 @@ impl Chain {
         holds: impl Fn(&StatusView) -> bool,
     ) -> StatusView {
         let client = self.client(i).await;
-        let deadline = tokio::time::Instant::now() + LONG;
+        let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         loop {
             let status = client.status().await.unwrap();
             if holds(&status) {
@@ -309,7 +314,7 @@ impl Chain {
 
     /// Returns a signed transaction of the user that adds a record to the topic `t`.
     pub(crate) fn record(&self, nonce: u64) -> Bytes {
-        self.act(
+        self.sign_as_user(
             nonce,
             Record {
                 topic: "t".into(),
@@ -319,7 +324,7 @@ impl Chain {
         )
     }
 
-    fn act(&self, nonce: u64, body: wmall_ledger::Body) -> Bytes {
+    fn sign_as_user(&self, nonce: u64, body: wmall_ledger::Body) -> Bytes {
         let until = wmall_runtime::clock::now_ms() + 600_000;
         let unsigned = Unsigned::new(&self.genesis.id(), self.user.account(), nonce, until, body);
         Bytes(encode(&self.user.sign(unsigned)))
@@ -364,7 +369,7 @@ impl Chain {
         let key = KeyFile::load(&self.configs[i].raw.key).unwrap();
         open(
             &self.configs[i],
-            &real_disks(&self.data(i)),
+            &real_disks(&self.data_dir(i)),
             &key,
             &self.genesis,
         )
@@ -372,13 +377,13 @@ impl Chain {
         .parts
     }
 
-    fn data(&self, i: usize) -> PathBuf {
+    fn data_dir(&self, i: usize) -> PathBuf {
         self.root.path().join(format!("validator-{i}/data"))
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn four_validators_agree_and_come_back() {
+async fn validators_agree_across_restarts_and_moves() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     for i in 0..4 {
@@ -483,7 +488,7 @@ async fn four_validators_agree_and_come_back() {
 
     // One validator moves to an IPv6 address, and announces it to the others.
     chain.stop(3).await;
-    let moved = SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, free(1)[0].port()));
+    let moved = SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, free_addresses(1)[0].port()));
     chain.configs[3].raw.listen = moved;
     chain.configs[3].raw.advertise = Some(moved.into());
     chain.start(3);
@@ -497,7 +502,7 @@ async fn four_validators_agree_and_come_back() {
 
     // All validators move at the same time. Until there is a quorum, they use the host names in their
     // configurations.
-    let addresses = free(4);
+    let addresses = free_addresses(4);
     let moved = |i: usize| MovedValidator {
         key: Hex(KeyFile::load(&chain.configs[i].raw.key).unwrap().public()),
         address: format!("localhost:{}", addresses[i].port())
@@ -522,7 +527,7 @@ async fn four_validators_agree_and_come_back() {
 /// Consensus remembers only the validator sets of the last few epochs. A new validator verifies all sets from
 /// the genesis, and then votes with the current one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
+async fn new_validator_joins_after_many_epochs() {
     const EPOCHS: u64 = 12;
     // A short checkpoint interval makes epochs end sooner.
     let rule = ArchiveRuleEntry {
@@ -533,8 +538,8 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
         file.parameters.checkpoint_interval = 2;
         file.archive = ArchiveEntry::Store(rule);
     });
-    let added = chain.add();
-    chain.allow(added);
+    let added = chain.add_follower();
+    chain.allow_follower(added);
     (0..4).for_each(|i| chain.start(i));
 
     let mut keys: Vec<_> = chain
@@ -569,7 +574,7 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
             s.final_height >= height && s.epoch == EPOCHS
         })
         .await;
-    let snapshots = std::fs::read_dir(chain.data(added).join("snapshots"))
+    let snapshots = std::fs::read_dir(chain.data_dir(added).join("snapshots"))
         .unwrap()
         .count();
     assert!(

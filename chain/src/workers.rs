@@ -1,6 +1,6 @@
 //! Thread pools for work that would block async tasks. Each kind of work has its own small pool and queue, so
 //! a flood of one kind does not delay the others. A peer or client that could fill a queue is limited by a
-//! [`Share`].
+//! [`WorkerShare`].
 //!
 //! The fixed pool sizes also bound memory. The allocator retains several MiB for each thread that has handled
 //! batches, and Tokio keeps a blocking thread alive as long as it gets occasional work (docs/adr/0049).
@@ -23,20 +23,20 @@ pub(crate) static PROCESSORS: LazyLock<usize> = LazyLock::new(|| {
 });
 
 /// Acquires a permit. Never returns `None`, because these semaphores are never closed.
-async fn place(places: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
-    places.clone().acquire_owned().await.ok()
+async fn acquire_permit(semaphore: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
+    semaphore.clone().acquire_owned().await.ok()
 }
 
 tokio::task_local! {
-    static SHARE: Share;
+    static SHARE: WorkerShare;
 }
 
 /// Limits how many jobs one peer or client may have queued or running in the pools. Its further jobs wait
 /// outside the queues, so they cannot delay anyone else's.
 #[derive(Debug, Clone)]
-pub(crate) struct Share(Arc<Semaphore>);
+pub(crate) struct WorkerShare(Arc<Semaphore>);
 
-impl Share {
+impl WorkerShare {
     /// Creates the share of a peer: one job at a time.
     pub(crate) fn new_for_peer() -> Self {
         Self(Arc::new(Semaphore::new(1)))
@@ -48,7 +48,7 @@ impl Share {
     }
 
     /// Runs `future`, and counts every job that it submits to a pool against this share.
-    pub(crate) async fn cover<T>(&self, future: impl Future<Output = T>) -> T {
+    pub(crate) async fn scope<T>(&self, future: impl Future<Output = T>) -> T {
         SHARE.scope(self.clone(), future).await
     }
 }
@@ -57,7 +57,7 @@ impl Share {
 pub(crate) struct WorkerPool {
     /// One permit per thread. Jobs queue here instead of in the runtime, so that a cancelled caller leaves
     /// the queue.
-    turns: Arc<Semaphore>,
+    thread_permits: Arc<Semaphore>,
     /// Starts threads on demand and stops idle ones. If it could not be created, the process's shared pool is
     /// used.
     runtime: Option<Runtime>,
@@ -70,7 +70,7 @@ impl WorkerPool {
             .thread_name(name)
             .build();
         Self {
-            turns: Arc::new(Semaphore::new(threads)),
+            thread_permits: Arc::new(Semaphore::new(threads)),
             runtime: runtime.ok(),
         }
     }
@@ -80,15 +80,15 @@ impl WorkerPool {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        let own = match SHARE.try_with(Share::clone) {
-            Ok(Share(places)) => place(&places).await,
+        let share_permit = match SHARE.try_with(WorkerShare::clone) {
+            Ok(WorkerShare(places)) => acquire_permit(&places).await,
             Err(_) => None,
         };
-        let turn = place(&self.turns).await;
+        let thread_permit = acquire_permit(&self.thread_permits).await;
 
         let work = move || {
             // The job keeps running if its caller is cancelled, so it holds the permits itself.
-            let _places = (own, turn);
+            let _permits = (share_permit, thread_permit);
             work()
         };
         match &self.runtime {
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn any_amount_of_work_is_done_by_the_same_few_threads() {
+    async fn pool_reuses_a_fixed_number_of_threads() {
         let pool = Arc::new(WorkerPool::new("test", 2));
         let mut all = JoinSet::new();
         for _ in 0..500 {
@@ -177,7 +177,7 @@ mod tests {
     #[tokio::test]
     async fn cancelled_jobs_still_count_against_their_share() {
         let pool = WorkerPool::new("test", 2);
-        let greedy = Share::new_for_peer();
+        let greedy = WorkerShare::new_for_peer();
         let mut ends = Vec::new();
 
         for _ in 0..5 {
@@ -185,12 +185,12 @@ mod tests {
             ends.push(end);
             tokio::select! {
                 biased;
-                _ = greedy.cover(pool.run(move || ended.recv())) => unreachable!("its work has no end"),
+                _ = greedy.scope(pool.run(move || ended.recv())) => unreachable!("its work has no end"),
                 () = std::future::ready(()) => {}
             }
         }
 
-        assert_eq!(pool.turns.available_permits(), 1);
+        assert_eq!(pool.thread_permits.available_permits(), 1);
         let other = pool.run(|| 7);
         assert_eq!(
             tokio::time::timeout(Duration::from_secs(60), other)

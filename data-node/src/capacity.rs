@@ -3,20 +3,20 @@
 /// Measurement of the file system that holds a disk's directory. The default value stands in until the first
 /// measurement completes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct OnFileSystem {
+pub(crate) struct FileSystemSample {
     /// Size of the disk's ballast file, in bytes.
     pub(crate) ballast_bytes: u64,
     /// Device id and free bytes of the file system; `None` if unknown.
     pub(crate) file_system: Option<(u64, u64)>,
 }
 
-impl OnFileSystem {
+impl FileSystemSample {
     /// Combines this measurement with the disk's configured limit and the total size of its segments.
-    pub(crate) fn measured(self, max_bytes: u64, segment_bytes: u64) -> Measured {
+    pub(crate) fn capacity_inputs(self, max_bytes: u64, segment_bytes: u64) -> CapacityInputs {
         let has_bytes = segment_bytes.saturating_add(self.ballast_bytes);
-        Measured {
+        CapacityInputs {
             max_bytes,
-            has_bytes,
+            used_bytes: has_bytes,
             file_system: self.file_system,
         }
     }
@@ -24,11 +24,11 @@ impl OnFileSystem {
 
 /// One disk's inputs to the capacity calculation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Measured {
+pub(crate) struct CapacityInputs {
     /// Configured size limit, in bytes.
     pub(crate) max_bytes: u64,
     /// Bytes occupied by the disk's segments and ballast file.
-    pub(crate) has_bytes: u64,
+    pub(crate) used_bytes: u64,
     /// Device id and free bytes of the file system; `None` if unknown.
     pub(crate) file_system: Option<(u64, u64)>,
 }
@@ -38,9 +38,9 @@ pub(crate) struct Measured {
 ///
 /// Each file system keeps `kept` bytes free. Disks on the same file system share the rest equally, and a
 /// share that one disk cannot use goes to the others.
-pub(crate) fn capacities(disks: &[Measured], kept: u64) -> Vec<u64> {
+pub(crate) fn capacities(disks: &[CapacityInputs], kept: u64) -> Vec<u64> {
     let mut capacities: Vec<u64> = disks.iter().map(|d| d.max_bytes).collect();
-    let wants = |i: usize| disks[i].max_bytes.saturating_sub(disks[i].has_bytes);
+    let wants = |i: usize| disks[i].max_bytes.saturating_sub(disks[i].used_bytes);
     let mut order: Vec<usize> = (0..disks.len())
         .filter(|&i| disks[i].file_system.is_some())
         .collect();
@@ -60,14 +60,14 @@ pub(crate) fn capacities(disks: &[Measured], kept: u64) -> Vec<u64> {
             left -= share;
             capacities[i] = disks[i]
                 .max_bytes
-                .min(disks[i].has_bytes.saturating_add(share));
+                .min(disks[i].used_bytes.saturating_add(share));
         }
     }
 
     capacities
 }
 
-fn device(disks: &[Measured], i: usize) -> Option<u64> {
+fn device(disks: &[CapacityInputs], i: usize) -> Option<u64> {
     disks[i].file_system.map(|(device, _)| device)
 }
 
@@ -75,10 +75,10 @@ fn device(disks: &[Measured], i: usize) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn disk(max_bytes: u64, has_bytes: u64, file_system: (u64, u64)) -> Measured {
-        Measured {
+    fn disk(max_bytes: u64, has_bytes: u64, file_system: (u64, u64)) -> CapacityInputs {
+        CapacityInputs {
             max_bytes,
-            has_bytes,
+            used_bytes: has_bytes,
             file_system: Some(file_system),
         }
     }
@@ -95,7 +95,7 @@ mod tests {
         assert_eq!(capacities(&[disk(100, 120, (1, 5))], 10), [100]);
         assert_eq!(
             capacities(
-                &[Measured {
+                &[CapacityInputs {
                     file_system: None,
                     ..disk(100, 20, (1, 0))
                 }],
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn disks_of_one_file_system_share_what_is_free() {
+    fn disks_on_one_file_system_share_free_space() {
         let three = [
             disk(1000, 0, (7, 100)),
             disk(10, 0, (7, 100)),

@@ -8,7 +8,7 @@ use wmall_runtime::files::{check_limit, raise_limit};
 use wmall_runtime::listeners;
 
 use crate::config::Config;
-use crate::disk::{FormatError, KnownFolders, Superblock, open_files};
+use crate::disk::{FormatError, KnownDisks, Superblock, max_open_files};
 use crate::node::load_identity;
 use crate::topology_file;
 
@@ -21,9 +21,9 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     listeners::check([("listen", Some(raw.listen))])?;
     listeners::check([("ops.listen", raw.ops.as_ref().map(|ops| ops.listen))])?;
     raw.ops.iter().try_for_each(|ops| ops.check_files())?;
-    check_limit(raise_limit(), raw.disks.iter().map(open_files).sum())?;
+    check_limit(raise_limit(), raw.disks.iter().map(max_open_files).sum())?;
 
-    let known = KnownFolders::load(&raw.identity_dir).ok();
+    let known = KnownDisks::load(&raw.identity_dir).ok();
     let has_lost_all = known.as_ref().is_some_and(|known| !known.is_empty())
         && raw
             .disks
@@ -34,7 +34,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     for disk in &raw.disks {
         match (
             Superblock::load(&disk.path),
-            known.as_ref().and_then(|known| known.of(disk)),
+            known.as_ref().and_then(|known| known.last_seen(disk)),
         ) {
             (Err(FormatError::NotFormatted(_)), Some(before)) => {
                 return Err(FormatError::absent(disk, before).into());

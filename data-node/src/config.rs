@@ -197,10 +197,10 @@ impl RawConfig {
                 ));
             }
 
-            let twin = self.disks[..i]
+            let duplicate = self.disks[..i]
                 .iter()
                 .find(|d| d.name == disk.name || d.path == disk.path);
-            if let Some(twin) = twin {
+            if let Some(twin) = duplicate {
                 return Err(format!(
                     "disks {} and {} have the same name or path",
                     twin.name, disk.name

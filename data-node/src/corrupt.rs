@@ -26,8 +26,8 @@ pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<B
 
         if doubted.is_none() {
             let store = disk.clone();
-            let looked = wmall_tasks::blocking(move || store.discard_if_bad(&key)).await;
-            if let Ok(Ok(true)) = looked {
+            let discarded = wmall_tasks::blocking(move || store.discard_if_bad(&key)).await;
+            if let Ok(Ok(true)) = discarded {
                 let chunk = key.chunk;
                 tracing::error!(
                     name: "a_piece_that_is_not_committed_yet_is_rotten_it_goes",

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// How long clients count as active after a request.
-pub(crate) const RECENT: Duration = Duration::from_millis(200);
+pub(crate) const CLIENT_ACTIVE_WINDOW: Duration = Duration::from_millis(200);
 /// While clients are active, a scrub or a fetch may work for one part in `SHARE` of the time.
 const SHARE: u32 = 4;
 /// Read size for fetching from a nearby peer while clients are active. It costs well under a millisecond of
@@ -16,37 +16,37 @@ const LARGEST_STEP: u32 = 1 << 20;
 /// takes a few milliseconds.
 const NEAR_MS: u128 = 4;
 /// Maximum length of a throttling pause.
-const LONGEST_REST: Duration = Duration::from_secs(2);
+const MAX_THROTTLE_PAUSE: Duration = Duration::from_secs(2);
 
 /// How long the node counts as backfilling after it has fetched a piece.
-const FILLING: Duration = Duration::from_secs(2);
+const BACKFILL_ACTIVE_WINDOW: Duration = Duration::from_secs(2);
 
 /// Times of the latest client request and the latest backfill fetch.
 pub(crate) struct ForegroundLoad {
     start: Instant,
     /// Time of the latest client request, in milliseconds since `start`; 0 if there was none.
-    last: AtomicU64,
-    fetched: AtomicU64,
+    last_request_ms: AtomicU64,
+    last_fetch_ms: AtomicU64,
 }
 
 impl ForegroundLoad {
     pub(crate) fn new() -> Self {
         Self {
             start: Instant::now(),
-            last: AtomicU64::new(0),
-            fetched: AtomicU64::new(0),
+            last_request_ms: AtomicU64::new(0),
+            last_fetch_ms: AtomicU64::new(0),
         }
     }
 
     /// Records a client request.
     pub(crate) fn record(&self, now: Instant) {
-        self.last
+        self.last_request_ms
             .fetch_max(self.since_start(now), Ordering::Relaxed);
     }
 
     /// Records that backfill fetched a piece.
     pub(crate) fn record_fetched(&self, now: Instant) {
-        self.fetched
+        self.last_fetch_ms
             .fetch_max(self.since_start(now), Ordering::Relaxed);
     }
 
@@ -60,18 +60,18 @@ impl ForegroundLoad {
     }
 
     fn is_busy(&self, now: Instant) -> bool {
-        self.is_within(&self.last, RECENT, now)
+        self.is_within(&self.last_request_ms, CLIENT_ACTIVE_WINDOW, now)
     }
 
     /// True if a piece was fetched within the last 2 s. Missing pieces that can't be fetched don't count.
-    pub(crate) fn is_filling(&self, now: Instant) -> bool {
-        self.is_within(&self.fetched, FILLING, now)
+    pub(crate) fn is_backfilling(&self, now: Instant) -> bool {
+        self.is_within(&self.last_fetch_ms, BACKFILL_ACTIVE_WINDOW, now)
     }
 
     /// Returns how long to pause after background work of duration `took`. Zero while clients are idle.
-    pub(crate) fn rest(&self, took: Duration, now: Instant) -> Duration {
+    pub(crate) fn throttle_pause(&self, took: Duration, now: Instant) -> Duration {
         if self.is_busy(now) {
-            (took * (SHARE - 1)).min(LONGEST_REST)
+            (took * (SHARE - 1)).min(MAX_THROTTLE_PAUSE)
         } else {
             Duration::ZERO
         }
@@ -79,7 +79,7 @@ impl ForegroundLoad {
 
     /// Returns how many pieces may be fetched concurrently: `most`, or one while clients are active. Even
     /// throttled fetches would sometimes coincide and delay a client.
-    pub(crate) fn fetches(&self, most: usize, now: Instant) -> usize {
+    pub(crate) fn max_fetches(&self, most: usize, now: Instant) -> usize {
         if self.is_busy(now) { 1 } else { most }
     }
 
@@ -87,7 +87,7 @@ impl ForegroundLoad {
     ///
     /// While clients are active, reads are small so that they delay clients little. They grow with the
     /// round-trip time, since most of a read from a distant peer is idle waiting.
-    pub(crate) fn step(&self, now: Instant, round_trip: Duration) -> u32 {
+    pub(crate) fn read_size(&self, now: Instant, round_trip: Duration) -> u32 {
         let far = (round_trip.as_millis() / NEAR_MS) as u32;
         if self.is_busy(now) {
             SMALL_STEP
@@ -104,36 +104,42 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backfill_rests_only_while_clients_are_served() {
+    fn backfill_throttles_only_while_clients_are_active() {
         let traffic = ForegroundLoad::new();
         let at = |ms| traffic.start + Duration::from_millis(ms);
         let took = Duration::from_millis(10);
-        assert_eq!(traffic.rest(took, at(5)), Duration::ZERO);
+        assert_eq!(traffic.throttle_pause(took, at(5)), Duration::ZERO);
 
         traffic.record(at(1000));
         traffic.record(at(400));
-        assert_eq!(traffic.rest(took, at(1100)), 3 * took);
+        assert_eq!(traffic.throttle_pause(took, at(1100)), 3 * took);
         assert_eq!(
-            traffic.rest(Duration::from_secs(60), at(1100)),
-            LONGEST_REST
+            traffic.throttle_pause(Duration::from_secs(60), at(1100)),
+            MAX_THROTTLE_PAUSE
         );
-        assert_eq!(traffic.rest(took, at(1200)), Duration::ZERO);
+        assert_eq!(traffic.throttle_pause(took, at(1200)), Duration::ZERO);
         assert_eq!(
-            (traffic.fetches(4, at(1100)), traffic.fetches(4, at(1200))),
+            (
+                traffic.max_fetches(4, at(1100)),
+                traffic.max_fetches(4, at(1200))
+            ),
             (1, 4)
         );
 
-        let step = |ms, far| traffic.step(at(ms), Duration::from_micros(far));
+        let step = |ms, far| traffic.read_size(at(ms), Duration::from_micros(far));
         assert_eq!(
             [step(1100, 300), step(1100, 12_000), step(1100, 90_000)],
             [64 << 10, 256 << 10, 1 << 20]
         );
         assert_eq!(step(1200, 300), u32::MAX);
 
-        assert!(!traffic.is_filling(at(1100)), "clients fill nothing");
+        assert!(!traffic.is_backfilling(at(1100)), "clients fill nothing");
         traffic.record_fetched(at(1000));
         assert_eq!(
-            (traffic.is_filling(at(2900)), traffic.is_filling(at(3000))),
+            (
+                traffic.is_backfilling(at(2900)),
+                traffic.is_backfilling(at(3000))
+            ),
             (true, false)
         );
     }

@@ -9,31 +9,31 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use crate::capacity::OnFileSystem;
+use crate::capacity::FileSystemSample;
 use crate::disk::DiskStore;
 
 /// How long a heartbeat waits for the measurements that it started. A slower result goes into a later
 /// heartbeat.
-const PATIENCE: Duration = Duration::from_millis(100);
+const MEASURE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The last measurement of one disk's file system.
 #[derive(Default)]
-pub(crate) struct Gauge {
-    known: Arc<Mutex<OnFileSystem>>,
+pub(crate) struct FileSystemGauge {
+    latest: Arc<Mutex<FileSystemSample>>,
     running: Option<JoinHandle<()>>,
 }
 
-impl Gauge {
+impl FileSystemGauge {
     /// Returns the latest measurement, or the default value before the first.
-    pub(crate) fn known(&self) -> OnFileSystem {
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn latest(&self) -> FileSystemSample {
+        *self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts a measurement unless one is still running. Returns true if it started one.
-    fn begin(&mut self, measure: impl FnOnce() -> OnFileSystem + Send + 'static) -> bool {
+    fn begin(&mut self, measure: impl FnOnce() -> FileSystemSample + Send + 'static) -> bool {
         let idle = self.running.as_ref().is_none_or(JoinHandle::is_finished);
         if idle {
-            let known = self.known.clone();
+            let known = self.latest.clone();
             self.running = Some(tokio::task::spawn_blocking(move || {
                 let measured = measure();
                 *known.lock().unwrap_or_else(PoisonError::into_inner) = measured;
@@ -42,7 +42,7 @@ impl Gauge {
         idle
     }
 
-    async fn end(&mut self) {
+    async fn wait(&mut self) {
         if let Some(running) = &mut self.running {
             let _ = running.await;
             self.running = None;
@@ -51,22 +51,22 @@ impl Gauge {
 }
 
 /// Starts a measurement of each disk that has none running, and waits briefly for the results.
-pub(crate) async fn measure(gauges: &mut [Gauge], disks: &[Arc<DiskStore>]) {
+pub(crate) async fn measure(gauges: &mut [FileSystemGauge], disks: &[Arc<DiskStore>]) {
     let mut begun = Vec::new();
     for (gauge, disk) in gauges.iter_mut().zip(disks) {
         let disk = disk.clone();
-        if gauge.begin(move || disk.on_file_system()) {
+        if gauge.begin(move || disk.measure_file_system()) {
             begun.push(gauge);
         }
     }
 
     let all = async {
         for gauge in begun {
-            gauge.end().await;
+            gauge.wait().await;
         }
     };
     // A late result goes into the next heartbeat.
-    let _ = tokio::time::timeout(PATIENCE, all).await;
+    let _ = tokio::time::timeout(MEASURE_TIMEOUT, all).await;
 }
 
 #[cfg(test)]
@@ -76,30 +76,30 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_disk_that_hangs_keeps_one_thread_and_what_was_known_of_it() {
-        let mut gauge = Gauge::default();
-        assert_eq!(gauge.known(), OnFileSystem::default());
+    async fn hung_disk_blocks_one_thread_and_keeps_last_value() {
+        let mut gauge = FileSystemGauge::default();
+        assert_eq!(gauge.latest(), FileSystemSample::default());
 
-        let first = OnFileSystem {
+        let first = FileSystemSample {
             ballast_bytes: 7,
             file_system: Some((1, 500)),
         };
         assert!(gauge.begin(move || first));
-        gauge.end().await;
-        assert_eq!(gauge.known(), first);
+        gauge.wait().await;
+        assert_eq!(gauge.latest(), first);
 
-        let (answer, hung) = mpsc::channel::<OnFileSystem>();
+        let (answer, hung) = mpsc::channel::<FileSystemSample>();
         assert!(gauge.begin(move || hung.recv().unwrap_or_default()));
-        assert!(!gauge.begin(OnFileSystem::default), "one at a time");
-        assert_eq!(gauge.known(), first);
+        assert!(!gauge.begin(FileSystemSample::default), "one at a time");
+        assert_eq!(gauge.latest(), first);
 
-        let later = OnFileSystem {
+        let later = FileSystemSample {
             file_system: Some((1, 400)),
             ..first
         };
         answer.send(later).unwrap();
-        gauge.end().await;
-        assert_eq!(gauge.known(), later);
+        gauge.wait().await;
+        assert_eq!(gauge.latest(), later);
         assert!(gauge.begin(move || later));
     }
 }

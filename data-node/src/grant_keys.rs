@@ -22,7 +22,7 @@ const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_millis(700);
 
 #[derive(Clone)]
-enum Known {
+enum GrantEnforcement {
     /// The node has not asked the metadata nodes yet.
     Nothing,
     /// Grants are not enforced.
@@ -36,24 +36,24 @@ enum Known {
 pub(crate) struct GrantKeys {
     metadata: Arc<Members>,
     directory: PathBuf,
-    known: RwLock<Known>,
+    enforcement: RwLock<GrantEnforcement>,
     /// Start time of the last request. The lock is held during a request.
-    asked: tokio::sync::Mutex<Option<Instant>>,
+    last_request: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl GrantKeys {
     /// Creates the cache, which keeps its marker file in `directory`.
     pub(crate) fn new(metadata: Arc<Members>, directory: PathBuf) -> Self {
         let known = if directory.join(MARKER).exists() {
-            Known::Enforced(None)
+            GrantEnforcement::Enforced(None)
         } else {
-            Known::Nothing
+            GrantEnforcement::Nothing
         };
         Self {
             metadata,
             directory,
-            known: known.into(),
-            asked: None.into(),
+            enforcement: known.into(),
+            last_request: None.into(),
         }
     }
 
@@ -67,8 +67,8 @@ impl GrantKeys {
         }
     }
 
-    fn known(&self) -> Known {
-        self.known
+    fn enforcement(&self) -> GrantEnforcement {
+        self.enforcement
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
@@ -77,19 +77,19 @@ impl GrantKeys {
     /// Returns the key if grants are enforced. `epoch` is the epoch of the caller's grant; an older
     /// key is refreshed first.
     pub(crate) async fn get(&self, epoch: u64) -> Result<Option<GrantKey>, RpcError> {
-        match self.known() {
-            Known::Open => return Ok(None),
-            Known::Enforced(Some(key)) if key.epoch >= epoch => return Ok(Some(key)),
+        match self.enforcement() {
+            GrantEnforcement::Open => return Ok(None),
+            GrantEnforcement::Enforced(Some(key)) if key.epoch >= epoch => return Ok(Some(key)),
             _ => self.refresh().await,
         }
 
-        match self.known() {
-            Known::Enforced(None) => {
+        match self.enforcement() {
+            GrantEnforcement::Enforced(None) => {
                 let reason = "this data node has reached no metadata node yet, so it cannot check read grants";
                 Err(RpcError::new(ErrorCode::Busy, reason).hint("try again"))
             }
-            Known::Enforced(key) => Ok(key),
-            Known::Nothing | Known::Open => Ok(None),
+            GrantEnforcement::Enforced(key) => Ok(key),
+            GrantEnforcement::Nothing | GrantEnforcement::Open => Ok(None),
         }
     }
 
@@ -97,25 +97,28 @@ impl GrantKeys {
     /// waited for the lock.
     async fn refresh(&self) {
         let needed_at = Instant::now();
-        let mut asked = self.asked.lock().await;
-        match *asked {
+        let mut last_request = self.last_request.lock().await;
+        match *last_request {
             Some(at) if at >= needed_at => return,
             Some(at) => tokio::time::sleep(MIN_INTERVAL.saturating_sub(at.elapsed())).await,
             None => {}
         }
-        *asked = Some(Instant::now());
+        *last_request = Some(Instant::now());
 
-        let next = self.ask().await;
-        let is_enforced = matches!(next, Known::Enforced(_));
-        *self.known.write().unwrap_or_else(PoisonError::into_inner) = next;
+        let next = self.fetch_enforcement().await;
+        let is_enforced = matches!(next, GrantEnforcement::Enforced(_));
+        *self
+            .enforcement
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = next;
         if is_enforced != self.directory.join(MARKER).exists() {
-            self.mark(is_enforced).await;
+            self.update_marker(is_enforced).await;
         }
     }
 
     /// Asks the metadata nodes whether grants are enforced, and with which key. Only the leader can
     /// turn enforcement off or go back to an earlier key, as it does after a restore.
-    async fn ask(&self) -> Known {
+    async fn fetch_enforcement(&self) -> GrantEnforcement {
         let request = MetadataRequest::GrantKey { linearizable: true }.into();
         // A slow or broken route to the leader must not delay a revocation.
         let meanwhile = async {
@@ -129,20 +132,22 @@ impl GrantKeys {
 
         let response = tokio::select! {
             reply = self.metadata.open(&request, TIMEOUT) => reply.map(|reply| reply.response),
-            key = meanwhile => return Known::Enforced(Some(key)),
+            key = meanwhile => return GrantEnforcement::Enforced(Some(key)),
         };
         match response {
             Ok(Response::GrantKey(key)) => {
-                return key.map_or(Known::Open, |key| Known::Enforced(Some(key)));
+                return key.map_or(GrantEnforcement::Open, |key| {
+                    GrantEnforcement::Enforced(Some(key))
+                });
             }
             // The cluster runs a release without grants.
-            Err(error) if error.code == ErrorCode::BadRequest => return Known::Open,
+            Err(error) if error.code == ErrorCode::BadRequest => return GrantEnforcement::Open,
             _ => {}
         }
 
-        match (self.newer_key().await, self.known()) {
-            (Some(key), _) => Known::Enforced(Some(key)),
-            (None, Known::Nothing) => Known::Open,
+        match (self.newer_key().await, self.enforcement()) {
+            (Some(key), _) => GrantEnforcement::Enforced(Some(key)),
+            (None, GrantEnforcement::Nothing) => GrantEnforcement::Open,
             (None, known) => known,
         }
     }
@@ -171,11 +176,11 @@ impl GrantKeys {
 
         let newest = keys.into_iter().flatten().max_by_key(|key| key.epoch);
         newest.filter(
-            |new| !matches!(self.known(), Known::Enforced(Some(old)) if new.epoch <= old.epoch),
+            |new| !matches!(self.enforcement(), GrantEnforcement::Enforced(Some(old)) if new.epoch <= old.epoch),
         )
     }
 
-    async fn mark(&self, is_enforced: bool) {
+    async fn update_marker(&self, is_enforced: bool) {
         let directory = self.directory.clone();
         let write = move || match is_enforced {
             true => write_durably(&directory, MARKER, b"", 0o644),

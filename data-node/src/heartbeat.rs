@@ -24,17 +24,17 @@ use wmall_transport::{Endpoint, Members};
 
 use crate::capacity;
 use crate::config::RawConfig;
-use crate::disk::{DiskStore, RESERVED_FREE_BYTES, Superblock, Usage};
+use crate::disk::{DiskStore, DiskUsage, RESERVED_FREE_BYTES, Superblock};
 use crate::foreground::ForegroundLoad;
-use crate::gauge::Gauge;
+use crate::gauge::FileSystemGauge;
 use crate::topology_cache::TopologyCache;
 use crate::{gauge, topology_file};
 
 /// Normal interval between heartbeats.
-const BEAT: Duration = Duration::from_secs(1);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Heartbeat interval during backfill, so that new work arrives promptly. Used only if the cluster map has at
 /// most `BUSY_ROWS` replica sets, since the leader scans all of them for each heartbeat.
-const BUSY_BEAT: Duration = Duration::from_millis(250);
+const BACKFILL_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 const BUSY_ROWS: usize = 16_384;
 /// Delay before retrying a failed registration or heartbeat.
 const RETRY: Duration = Duration::from_millis(300);
@@ -47,10 +47,10 @@ const SAVE_MAP_INTERVAL: Duration = Duration::from_secs(3);
 const CHECK_PAGE: usize = 1024;
 /// Pause after a page of a reconciliation scan, as a multiple of the time that the page took. The
 /// scan does not pause while repairs wait for it.
-const REST_FACTOR: u32 = 4;
+const SCAN_PAUSE_FACTOR: u32 = 4;
 /// Interval between reconciliation scans of staged pieces. These also find pieces that reappeared after a
 /// restart.
-const SWEEP_EVERY: Duration = Duration::from_secs(3600);
+const STAGED_SCAN_INTERVAL: Duration = Duration::from_secs(3600);
 /// Maximum number of corrupt pieces, and of disputed pieces, per report.
 const REPORT_PAGE: usize = 1024;
 
@@ -59,9 +59,9 @@ const UNKNOWN_EPOCH: u64 = u64::MAX - 1;
 
 /// Cursor of a reconciliation scan, which asks the metadata nodes which pieces are committed, one page per
 /// heartbeat.
-struct Walk {
+struct ReconcileScan {
     /// True for a full scan; false to scan only staged pieces.
-    all: bool,
+    is_full: bool,
     disk: usize,
     after: Option<PoolChunk>,
 }
@@ -74,23 +74,23 @@ pub(crate) struct HeartbeatLoop {
     disks: Arc<Vec<Arc<DiskStore>>>,
     map: Arc<TopologyCache>,
     load: Arc<ForegroundLoad>,
-    feed: u64,
+    feed_position: u64,
     feed_epoch: u64,
     /// Time from an upload's start until it is fenced, as reported by the metadata nodes.
     upload_grace_ms: u64,
-    walk: Option<Walk>,
+    scan: Option<ReconcileScan>,
     /// Whether a scan of the staged pieces is due.
-    sweep: bool,
-    swept: Instant,
+    is_staged_scan_due: bool,
+    staged_scan_started: Instant,
     /// Random id that distinguishes this process from another with the same node name.
     process: [u8; 16],
     /// Feed epoch of the latest heartbeat response.
     epoch: Option<u64>,
     /// Version of the last saved cluster map, and when it was saved.
-    kept: (u64, Instant),
-    keeping: Option<JoinHandle<()>>,
+    saved_map: (u64, Instant),
+    save_task: Option<JoinHandle<()>>,
     /// The measurements of each disk's file system.
-    gauges: Vec<Gauge>,
+    gauges: Vec<FileSystemGauge>,
     /// Tells backfill which disks have missing pieces.
     work: watch::Sender<Vec<DiskId>>,
     ready: Arc<AtomicBool>,
@@ -101,10 +101,10 @@ pub(crate) struct HeartbeatLoop {
 /// Feed items must not be applied twice, and a rebuilt index must not replay the whole feed, because a
 /// deleted chunk may have been stored again. If the disks' positions differ or one is missing, returns the
 /// `UNKNOWN_EPOCH` epoch, which triggers a full reconciliation scan.
-fn resume_position(places: &[Option<(u64, u64)>]) -> (u64, u64) {
-    let first = places.first().copied().flatten();
+fn resume_position(positions: &[Option<(u64, u64)>]) -> (u64, u64) {
+    let first = positions.first().copied().flatten();
     first
-        .filter(|_| places.iter().all(|p| *p == first))
+        .filter(|_| positions.iter().all(|p| *p == first))
         .unwrap_or((0, UNKNOWN_EPOCH))
 }
 
@@ -136,15 +136,15 @@ impl HeartbeatLoop {
         work: watch::Sender<Vec<DiskId>>,
         ready: Arc<AtomicBool>,
     ) -> Self {
-        let places: Vec<_> = disks.iter().map(|d| d.feed().ok().flatten()).collect();
-        let (feed, feed_epoch) = resume_position(&places);
+        let positions: Vec<_> = disks.iter().map(|d| d.feed().ok().flatten()).collect();
+        let (feed, feed_epoch) = resume_position(&positions);
         disks
             .iter()
-            .for_each(|d| d.set_walking(feed_epoch == UNKNOWN_EPOCH));
+            .for_each(|d| d.set_reconciling(feed_epoch == UNKNOWN_EPOCH));
 
-        let walk = None;
-        let start = map.get().topology.version;
-        let gauges = disks.iter().map(|_| Gauge::default()).collect();
+        let scan = None;
+        let map_version = map.get().topology.version;
+        let gauges = disks.iter().map(|_| FileSystemGauge::default()).collect();
         Self {
             config,
             endpoint,
@@ -152,18 +152,18 @@ impl HeartbeatLoop {
             disks,
             map,
             load,
-            feed,
+            feed_position: feed,
             feed_epoch,
             upload_grace_ms: 0,
-            walk,
+            scan,
             // Scan the staged pieces at the first heartbeat.
-            sweep: true,
-            swept: Instant::now(),
+            is_staged_scan_due: true,
+            staged_scan_started: Instant::now(),
             process: wmall_runtime::random::bytes(),
             epoch: None,
             // The initial map was loaded from disk, so it need not be saved.
-            kept: (start, Instant::now()),
-            keeping: None,
+            saved_map: (map_version, Instant::now()),
+            save_task: None,
             gauges,
             work,
             ready,
@@ -175,7 +175,7 @@ impl HeartbeatLoop {
     pub(crate) async fn run(mut self, shutdown: Shutdown) -> Option<RpcError> {
         let _frame = Frame::enter("heartbeats");
         let mut registered = false;
-        let mut waits = false;
+        let mut has_logged_wait = false;
         let begun = Instant::now();
         let mut started = false;
 
@@ -205,14 +205,14 @@ impl HeartbeatLoop {
 
                     match error.code {
                         // The node's previous process may still be running. Keep retrying, but log only once.
-                        ErrorCode::Busy if !registered && waits => {}
+                        ErrorCode::Busy if !registered && has_logged_wait => {}
                         ErrorCode::Busy if !registered => {
                             tracing::info!(
                                 name: "waiting_to_be_registered",
                                 %error,
                                 "waiting to register; a previous process of this node may still be running"
                             );
-                            waits = true;
+                            has_logged_wait = true;
                         }
                         _ => {
                             tracing::warn!(
@@ -245,10 +245,10 @@ impl HeartbeatLoop {
             .values()
             .map(|table| table.rows.len())
             .sum();
-        if self.load.is_filling(Instant::now()) && rows <= BUSY_ROWS {
-            BUSY_BEAT
+        if self.load.is_backfilling(Instant::now()) && rows <= BUSY_ROWS {
+            BACKFILL_HEARTBEAT_INTERVAL
         } else {
-            BEAT
+            HEARTBEAT_INTERVAL
         }
     }
 
@@ -298,9 +298,9 @@ impl HeartbeatLoop {
     /// Sends one heartbeat and applies the response. Returns the delay until the next one, which is shorter
     /// while more feed items or scan pages remain.
     async fn heartbeat(&mut self) -> Result<Duration, RpcError> {
-        let usages: Vec<Usage> = self.disks.iter().map(|d| d.usage()).collect();
+        let usages: Vec<DiskUsage> = self.disks.iter().map(|d| d.usage()).collect();
         let capacities = self.capacities(&usages).await;
-        let disk = |((d, usage), capacity_bytes): ((&Arc<DiskStore>, &Usage), u64)| {
+        let disk = |((d, usage), capacity_bytes): ((&Arc<DiskStore>, &DiskUsage), u64)| {
             Some(DiskHeartbeat {
                 disk: d.id()?,
                 incarnation: d.superblock.incarnation,
@@ -339,7 +339,7 @@ impl HeartbeatLoop {
             disks,
             topology: self.map.version(),
             topology_epoch: self.epoch.unwrap_or(UNKNOWN_EPOCH),
-            feed: self.feed,
+            feed: self.feed_position,
             feed_epoch: self.feed_epoch,
         };
         let heartbeat = MetadataRequest::Heartbeat(heartbeat).into();
@@ -372,7 +372,7 @@ impl HeartbeatLoop {
             self.map.update(topology)?;
             changes
                 .into_iter()
-                .for_each(|changes| self.map.change(changes));
+                .for_each(|changes| self.map.apply_delta(changes));
         }
 
         let topology = self.map.get().topology;
@@ -382,14 +382,14 @@ impl HeartbeatLoop {
         self.save_map();
         self.report_disk_problems().await?;
 
-        self.sweep |= self.swept.elapsed() >= SWEEP_EVERY;
-        if self.walk.is_none() && std::mem::take(&mut self.sweep) {
-            self.walk = Some(Walk {
-                all: false,
+        self.is_staged_scan_due |= self.staged_scan_started.elapsed() >= STAGED_SCAN_INTERVAL;
+        if self.scan.is_none() && std::mem::take(&mut self.is_staged_scan_due) {
+            self.scan = Some(ReconcileScan {
+                is_full: false,
                 disk: 0,
                 after: None,
             });
-            self.swept = Instant::now();
+            self.staged_scan_started = Instant::now();
         }
 
         let more = match feed {
@@ -405,54 +405,55 @@ impl HeartbeatLoop {
                 });
                 // The fence has advanced, so staged pieces may have expired. Ask the metadata nodes which are
                 // committed.
-                self.sweep |= items
+                self.is_staged_scan_due |= items
                     .iter()
                     .any(|item| matches!(item, FeedItem::Fenced { .. }));
-                self.follow(items, position, feed_epoch);
+                self.apply_feed(items, position, feed_epoch);
                 more
             }
             FeedPage::Behind { position } => {
                 // Keep following the feed from `position` during the scan. Otherwise a long scan could end at
                 // a position that the leader has already pruned.
-                self.feed = position;
+                self.feed_position = position;
                 self.feed_epoch = feed_epoch;
-                self.walk = Some(Walk {
-                    all: true,
+                self.scan = Some(ReconcileScan {
+                    is_full: true,
                     disk: 0,
                     after: None,
                 });
-                self.disks.iter().for_each(|d| d.set_walking(true));
+                self.disks.iter().for_each(|d| d.set_reconciling(true));
                 false
             }
         };
 
         let started = Instant::now();
-        let walking = self.reconcile_next_page().await?;
-        let delays_repairs = !work.is_empty() && self.walk.as_ref().is_some_and(|walk| walk.all);
+        let is_scanning = self.reconcile_next_page().await?;
+        let delays_repairs =
+            !work.is_empty() && self.scan.as_ref().is_some_and(|walk| walk.is_full);
 
         // Notify backfill last, so that it fetches no piece that a pending feed item would delete.
         self.work.send_replace(work);
-        Ok(match (more || delays_repairs, walking) {
+        Ok(match (more || delays_repairs, is_scanning) {
             (true, _) => Duration::ZERO,
-            (false, true) => self.pause().min(started.elapsed() * REST_FACTOR),
+            (false, true) => self.pause().min(started.elapsed() * SCAN_PAUSE_FACTOR),
             (false, false) => self.pause(),
         })
     }
 
     /// Returns each disk's capacity in bytes, based on the latest measurement of its file system.
-    async fn capacities(&mut self, usages: &[Usage]) -> Vec<u64> {
+    async fn capacities(&mut self, usages: &[DiskUsage]) -> Vec<u64> {
         gauge::measure(&mut self.gauges, &self.disks).await;
-        let of = |((disk, usage), gauge): ((&Arc<DiskStore>, &Usage), &Gauge)| {
+        let inputs = |((disk, usage), gauge): ((&Arc<DiskStore>, &DiskUsage), &FileSystemGauge)| {
             gauge
-                .known()
-                .measured(disk.config.max_bytes, usage.segment_bytes)
+                .latest()
+                .capacity_inputs(disk.config.max_bytes, usage.segment_bytes)
         };
         let measured: Vec<_> = self
             .disks
             .iter()
             .zip(usages)
             .zip(&self.gauges)
-            .map(of)
+            .map(inputs)
             .collect();
         capacity::capacities(&measured, RESERVED_FREE_BYTES)
     }
@@ -461,12 +462,15 @@ impl HeartbeatLoop {
     /// Skips a directory without a superblock, which may be an empty mount point.
     fn save_map(&mut self) {
         let map = self.map.get().topology;
-        let idle = self.keeping.as_ref().is_none_or(JoinHandle::is_finished);
-        if !idle || map.version == self.kept.0 || self.kept.1.elapsed() < SAVE_MAP_INTERVAL {
+        let idle = self.save_task.as_ref().is_none_or(JoinHandle::is_finished);
+        if !idle
+            || map.version == self.saved_map.0
+            || self.saved_map.1.elapsed() < SAVE_MAP_INTERVAL
+        {
             return;
         }
 
-        self.kept = (map.version, Instant::now());
+        self.saved_map = (map.version, Instant::now());
         let cluster = self.endpoint.cluster();
         let disks: Vec<_> = self
             .config
@@ -475,7 +479,7 @@ impl HeartbeatLoop {
             .map(|d| (d.name.clone(), d.path.clone()))
             .collect();
 
-        self.keeping = Some(tokio::task::spawn_blocking(move || {
+        self.save_task = Some(tokio::task::spawn_blocking(move || {
             for (name, folder) in disks
                 .into_iter()
                 .filter(|(_, folder)| Superblock::exists(folder))
@@ -495,40 +499,44 @@ impl HeartbeatLoop {
         bounded_fence(before_ms, self.upload_grace_ms, now_ms())
     }
 
-    fn follow(&mut self, items: Vec<FeedItem>, position: u64, epoch: u64) {
-        if items.is_empty() && (position, epoch) == (self.feed, self.feed_epoch) {
+    fn apply_feed(&mut self, items: Vec<FeedItem>, position: u64, epoch: u64) {
+        if items.is_empty() && (position, epoch) == (self.feed_position, self.feed_epoch) {
             return;
         }
 
         // Do not store the feed position during a full scan: after a crash, the scan must start again.
-        let is_walking = self.walk.as_ref().is_some_and(|walk| walk.all);
+        let is_full_scan = self.scan.as_ref().is_some_and(|walk| walk.is_full);
         for disk in self.disks.iter() {
-            disk.follow(items.clone(), (!is_walking).then_some((position, epoch)));
+            disk.apply_feed(items.clone(), (!is_full_scan).then_some((position, epoch)));
         }
 
-        self.feed = position;
+        self.feed_position = position;
         self.feed_epoch = epoch;
     }
 
     /// Reconciles the next page of the current scan with the metadata nodes. Returns true if the scan is not
     /// finished. Heartbeats continue between pages.
     async fn reconcile_next_page(&mut self) -> Result<bool, RpcError> {
-        let Some(walk) = &mut self.walk else {
+        let Some(walk) = &mut self.scan else {
             return Ok(false);
         };
         let Some(disk) = self.disks.get(walk.disk) else {
-            let was_whole = walk.all;
-            self.walk = None;
-            if was_whole {
+            let was_full = walk.is_full;
+            self.scan = None;
+            if was_full {
                 for disk in self.disks.iter() {
-                    disk.follow(Vec::new(), Some((self.feed, self.feed_epoch)));
-                    disk.set_walking(false);
+                    disk.apply_feed(Vec::new(), Some((self.feed_position, self.feed_epoch)));
+                    disk.set_reconciling(false);
                 }
             }
             return Ok(false);
         };
 
-        let Walk { all, after, .. } = *walk;
+        let ReconcileScan {
+            is_full: all,
+            after,
+            ..
+        } = *walk;
         let store = disk.clone();
         let scanning = wmall_tasks::blocking(move || match all {
             true => store
@@ -572,7 +580,7 @@ impl HeartbeatLoop {
     async fn report_disk_problems(&self) -> Result<(), RpcError> {
         for disk in self.disks.iter() {
             let Some(id) = disk.id() else { continue };
-            if disk.lost() && !disk.usage().failed {
+            if disk.has_unreported_loss() && !disk.usage().failed {
                 self.metadata
                     .call(&MetadataRequest::ReportLoss { disk: id }.into())
                     .await?;
@@ -581,7 +589,7 @@ impl HeartbeatLoop {
 
             let corrupt = disk.take_corrupt(REPORT_PAGE);
             let doubted = disk.take_doubted(REPORT_PAGE);
-            let asked = disk.take_asked();
+            let asked = disk.take_requested();
             if !(corrupt.is_empty() && asked.is_empty() && doubted.is_empty()) {
                 let chunks = corrupt
                     .iter()
@@ -593,9 +601,9 @@ impl HeartbeatLoop {
                     chunks,
                     doubted: doubted.clone(),
                 };
-                let told = self.metadata.call(&report.into()).await;
+                let outcome = self.metadata.call(&report.into()).await;
                 // On failure, do not requeue the pieces that callers requested: the callers will retry.
-                told.inspect_err(|_| disk.report_later(corrupt, doubted))?;
+                outcome.inspect_err(|_| disk.report_later(corrupt, doubted))?;
             }
         }
         Ok(())
@@ -606,7 +614,7 @@ impl HeartbeatLoop {
 ///
 /// This is the current latency if it reaches `SLOW_DISK_MS`, which fails a health check by itself. Otherwise
 /// it is the sustained latency, which the leader compares with other disks.
-fn delay_ms(usage: &Usage) -> u64 {
+fn delay_ms(usage: &DiskUsage) -> u64 {
     let [now, lasting] = [usage.delay, usage.lasting_delay]
         .map(|delay| delay.as_millis().max(u128::from(!delay.is_zero())) as u64);
     if now >= SLOW_DISK_MS { now } else { lasting }
@@ -633,7 +641,7 @@ mod tests {
     }
 
     #[test]
-    fn the_feed_goes_on_only_where_all_disks_stand_at_one_place() {
+    fn feed_resumes_only_if_all_disks_agree() {
         assert_eq!(resume_position(&[Some((7, 3)), Some((7, 3))]), (7, 3));
         for places in [
             vec![Some((7, 3)), Some((6, 3))],

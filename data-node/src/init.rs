@@ -3,7 +3,7 @@
 use wmall_proto::NodeName;
 
 use crate::config::{Config, DiskConfig};
-use crate::disk::{FormatError, KnownFolders, Superblock};
+use crate::disk::{FormatError, KnownDisks, Superblock};
 
 /// Error from formatting a node's disks.
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +48,7 @@ pub enum InitError {
 /// A directory that previously held a disk may just be unmounted, so it is rejected unless `replace_all` is
 /// set. Set that only if the directories were emptied on purpose.
 pub fn init(config: &Config, replace_all: bool) -> Result<Vec<String>, InitError> {
-    let mut places = places(config)?;
+    let mut known = load_known_disks(config)?;
     let mut formatted = Vec::new();
     for disk in config
         .raw
@@ -56,10 +56,10 @@ pub fn init(config: &Config, replace_all: bool) -> Result<Vec<String>, InitError
         .iter()
         .filter(|disk| !Superblock::exists(&disk.path))
     {
-        if let Some(before) = places.of(disk).filter(|_| !replace_all) {
+        if let Some(before) = known.last_seen(disk).filter(|_| !replace_all) {
             return Err(FormatError::absent(disk, before).into());
         }
-        format(config, &mut places, disk)?;
+        format(config, &mut known, disk)?;
         formatted.push(disk.name.to_string());
     }
 
@@ -87,21 +87,21 @@ pub fn replace(config: &Config, name: &NodeName) -> Result<(), InitError> {
         });
     }
 
-    format(config, &mut places(config)?, disk)
+    format(config, &mut load_known_disks(config)?, disk)
 }
 
-fn places(config: &Config) -> Result<KnownFolders, InitError> {
-    KnownFolders::load(&config.raw.identity_dir).map_err(|source| failed(config, source))
+fn load_known_disks(config: &Config) -> Result<KnownDisks, InitError> {
+    KnownDisks::load(&config.raw.identity_dir).map_err(|source| known_disks_error(config, source))
 }
 
-fn format(config: &Config, places: &mut KnownFolders, disk: &DiskConfig) -> Result<(), InitError> {
+fn format(config: &Config, known: &mut KnownDisks, disk: &DiskConfig) -> Result<(), InitError> {
     let made = Superblock::format(&disk.path)?;
-    places
+    known
         .record(disk, made.incarnation)
-        .map_err(|source| failed(config, source))
+        .map_err(|source| known_disks_error(config, source))
 }
 
-fn failed(config: &Config, source: std::io::Error) -> InitError {
+fn known_disks_error(config: &Config, source: std::io::Error) -> InitError {
     InitError::KnownFolders {
         path: config.raw.identity_dir.display().to_string(),
         source,
@@ -114,14 +114,14 @@ mod tests {
     use crate::config::RawConfig;
     use std::path::Path;
 
-    fn config(folder: &Path) -> Config {
+    fn config(directory: &Path) -> Config {
         let disk = |name: &str| DiskConfig {
             name: name.parse().unwrap(),
-            path: folder.join(name),
+            path: directory.join(name),
             max_bytes: 1 << 30,
             weight: 100,
         };
-        let identity = folder.join("identity");
+        let identity = directory.join("identity");
         std::fs::create_dir_all(&identity).unwrap();
 
         let raw = RawConfig {
@@ -142,9 +142,9 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_is_not_mounted_is_formatted_only_if_it_is_to_be_replaced() {
-        let folder = tempfile::tempdir().unwrap();
-        let config = config(folder.path());
+    fn unmounted_disk_is_formatted_only_on_replace() {
+        let directory = tempfile::tempdir().unwrap();
+        let config = config(directory.path());
         assert_eq!(init(&config, false).unwrap(), ["disk-1", "disk-2"]);
         assert!(matches!(
             init(&config, false),

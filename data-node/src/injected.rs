@@ -11,7 +11,7 @@ use wmall_journal::{Disk, DiskFile};
 use wmall_proto::rpc::DiskHeartbeat;
 
 /// Delay added to each sync of a slow disk.
-const SLOW: Duration = Duration::from_millis(2500);
+const SLOW_SYNC_DELAY: Duration = Duration::from_millis(2500);
 
 /// Faults to inject into a data node.
 #[derive(Debug, Clone, Copy, Default)]
@@ -58,7 +58,7 @@ struct InjectedFile(Arc<dyn DiskFile>);
 
 fn sync(work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     if active().slow {
-        std::thread::sleep(SLOW);
+        std::thread::sleep(SLOW_SYNC_DELAY);
     }
     work()
 }

@@ -37,7 +37,7 @@ impl ScrubMetrics {
 
     /// Records the start time of a disk's scrub pass. If the next pass is scheduled for the future, records
     /// the current time instead.
-    pub(crate) fn pass(&self, disk: &str, begun_ms: u64, now_ms: u64) {
+    pub(crate) fn record_pass_start(&self, disk: &str, begun_ms: u64, now_ms: u64) {
         set(
             &self.begun.with_label_values(&[disk]),
             begun_ms.min(now_ms) / 1000,

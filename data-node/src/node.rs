@@ -22,16 +22,16 @@ use crate::backfill::Backfiller;
 use crate::backfill::limiter::FetchLimiter;
 use crate::config::Config;
 use crate::corrupt::report_bad;
-use crate::disk::{DiskError, DiskStore, FormatError, KnownFolders, open_files};
+use crate::disk::{DiskError, DiskStore, FormatError, KnownDisks, max_open_files};
 use crate::foreground::ForegroundLoad;
 use crate::grant_keys::GrantKeys;
 use crate::heartbeat::HeartbeatLoop;
-use crate::integrity::ranges::Ranges;
+use crate::integrity::ranges::RangeComparer;
 use crate::integrity::scrub::Scrubber;
 use crate::metrics::{ActivityMetrics, BackfillMetrics, ScrubMetrics};
 use crate::ops::{DataOps, ROLE};
 use crate::put::PutHandler;
-use crate::service::{ReadRooms, Service};
+use crate::service::{ReadLimits, Service};
 use crate::topology_cache::TopologyCache;
 use crate::topology_file;
 
@@ -70,25 +70,28 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
 
 async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let file_limit = wmall_runtime::files::raise_limit();
-    check_limit(file_limit, config.raw.disks.iter().map(open_files).sum())?;
+    check_limit(
+        file_limit,
+        config.raw.disks.iter().map(max_open_files).sum(),
+    )?;
     let identity = load_identity(&config)?;
     let cluster = identity.cluster();
     let disks = Arc::new(open_disks(&config, cluster)?);
 
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
-    let folders = || config.raw.disks.iter().map(|d| d.path.as_path());
-    let kept = topology_file::newest(folders(), cluster).unwrap_or_else(Topology::empty);
-    endpoint.set_revoked(&kept.revoked);
+    let directories = || config.raw.disks.iter().map(|d| d.path.as_path());
+    let saved_map = topology_file::newest(directories(), cluster).unwrap_or_else(Topology::empty);
+    endpoint.set_revoked(&saved_map.revoked);
     let metadata = Arc::new(Members::new(endpoint.clone(), &config.raw.metadata));
     // The saved addresses may all be stale. The configured metadata nodes are then the fallback.
-    metadata.learn(&kept.members);
-    let map = Arc::new(TopologyCache::new(kept));
+    metadata.learn(&saved_map.members);
+    let map = Arc::new(TopologyCache::new(saved_map));
 
     let ready = Arc::new(AtomicBool::new(false));
-    let (work, work_seen) = watch::channel(Vec::new());
-    let (bad, bad_seen) = mpsc::channel(BAD_QUEUE);
+    let (work, work_receiver) = watch::channel(Vec::new());
+    let (bad, bad_receiver) = mpsc::channel(BAD_QUEUE);
     let load = Arc::new(ForegroundLoad::new());
-    let control = HeartbeatLoop::new(
+    let heartbeats = HeartbeatLoop::new(
         config.raw.clone(),
         endpoint.clone(),
         metadata.clone(),
@@ -105,7 +108,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let renewal = wmall_tasks::spawn(renewal.run(endpoint.clone(), |_| {}));
 
     let metrics = Metrics::of_process(ROLE)?;
-    let filler = Backfiller {
+    let backfiller = Backfiller {
         endpoint: endpoint.clone(),
         metadata: metadata.clone(),
         disks: disks.clone(),
@@ -117,7 +120,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     wmall_runtime::files::show_limit(&metrics, file_limit)?;
     let scrub_load = load.clone();
     let scrub_metrics = ScrubMetrics::new(&metrics)?;
-    let activity = ActivityMetrics::new(&metrics, &filler.metrics, &scrub_metrics)?;
+    let activity = ActivityMetrics::new(&metrics, &backfiller.metrics, &scrub_metrics)?;
     let calls = metrics.calls(&Vec::from_iter(
         CallKind::EVERY.iter().map(|kind| kind.as_str()),
     ))?;
@@ -128,7 +131,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         metadata.clone(),
         config.raw.identity_dir.clone(),
     ));
-    let following = wmall_tasks::spawn(grants.clone().follow());
+    let grant_refresh = wmall_tasks::spawn(grants.clone().follow());
     let service = Arc::new(Service {
         grants,
         disks: disks.clone(),
@@ -138,7 +141,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
             map.clone(),
             disks.clone(),
         ),
-        rooms: ReadRooms::new(),
+        limits: ReadLimits::new(),
         calls,
         activity,
         telemetry: telemetry.clone(),
@@ -152,26 +155,26 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let scrubber = Scrubber {
         disks: disks.clone(),
         load: scrub_load,
-        pass: Duration::from_millis(config.raw.scrub_pass_ms),
+        pass_duration: Duration::from_millis(config.raw.scrub_pass_ms),
         metrics: scrub_metrics,
     };
     let scrubber = wmall_tasks::spawn(scrubber.run(shutdown.clone()));
-    let ranges = Ranges {
+    let ranges = RangeComparer {
         metadata: metadata.clone(),
         disks: disks.clone(),
         map,
-        every: Duration::from_millis(config.raw.compare_ms.max(1)),
+        interval: Duration::from_millis(config.raw.compare_ms.max(1)),
     };
     let ranges = wmall_tasks::spawn(ranges.run(shutdown.clone()));
 
-    let reporter = wmall_tasks::spawn(report_bad(metadata, bad_seen));
-    let mut control = wmall_tasks::spawn(control.run(shutdown.clone()));
-    let filler = wmall_tasks::spawn(filler.run(work_seen, shutdown.clone()));
+    let reporter = wmall_tasks::spawn(report_bad(metadata, bad_receiver));
+    let mut heartbeats = wmall_tasks::spawn(heartbeats.run(shutdown.clone()));
+    let backfiller = wmall_tasks::spawn(backfiller.run(work_receiver, shutdown.clone()));
     tracing::info!(name = %config.raw.name, listen = %config.raw.listen, file_limit, "data node up");
 
     let mut outcome = Ok(());
     tokio::select! {
-        ended = &mut control => {
+        ended = &mut heartbeats => {
             if let Ok(Some(why)) = ended {
                 outcome = Err(RunError::Replaced(why));
             }
@@ -183,18 +186,18 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 
     reporter.abort();
     renewal.abort();
-    following.abort();
+    grant_refresh.abort();
     endpoint.close().await;
 
     let ending = async {
-        let control = async {
-            if control.is_finished() {
+        let heartbeats = async {
+            if heartbeats.is_finished() {
                 None
             } else {
-                control.await.ok()
+                heartbeats.await.ok()
             }
         };
-        let _ = tokio::join!(control, filler, scrubber, ranges);
+        let _ = tokio::join!(heartbeats, backfiller, scrubber, ranges);
     };
     // Skip the graceful shutdown if the cluster has rejected this process.
     let grace = if outcome.is_ok() {
@@ -211,7 +214,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 /// Opens the configured disks, skipping those that fail to open; their pieces then count as unavailable.
 /// Fails if no disk opens, or if the process runs out of resources.
 fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>, RunError> {
-    let mut places = KnownFolders::load(&config.raw.identity_dir)
+    let mut known = KnownDisks::load(&config.raw.identity_dir)
         .inspect_err(|error| {
             tracing::error!(
                 name: "which_disks_were_in_use_can_t_be_read",
@@ -226,10 +229,10 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
     for disk in &config.raw.disks {
         match DiskStore::open(disk, cluster) {
             Ok(store) => {
-                let noted = places
+                let recorded = known
                     .as_mut()
-                    .map(|places| places.record(disk, store.superblock.incarnation));
-                if let Some(Err(error)) = noted {
+                    .map(|known| known.record(disk, store.superblock.incarnation));
+                if let Some(Err(error)) = recorded {
                     tracing::warn!(
                         name: "which_disk_is_in_this_folder_could_not_be_noted",
                         %error, disk = %disk.name,
@@ -239,7 +242,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                 disks.push(Arc::new(store));
             }
             Err(source) => {
-                let before = places.as_ref().and_then(|places| places.of(disk));
+                let before = known.as_ref().and_then(|known| known.last_seen(disk));
                 let source = match (source, before) {
                     (DiskError::Format(FormatError::NotFormatted(_)), Some(before)) => {
                         FormatError::absent(disk, before).into()
@@ -247,12 +250,12 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                     (source, _) => source,
                 };
 
-                let starved = source.is_resource_exhaustion();
+                let is_out_of_resources = source.is_resource_exhaustion();
                 let error = RunError::Disk {
                     name: disk.name.to_string(),
                     source,
                 };
-                if starved {
+                if is_out_of_resources {
                     // The disk is not at fault: it will open once the process has more file descriptors or
                     // memory.
                     return Err(error);
@@ -282,9 +285,9 @@ async fn all_disks_failed(disks: &[Arc<DiskStore>]) {
     const POLL_INTERVAL: Duration = Duration::from_millis(200);
     const REPORT_GRACE: Duration = Duration::from_secs(4);
 
-    let mut look = tokio::time::interval(POLL_INTERVAL);
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
     loop {
-        look.tick().await;
+        ticks.tick().await;
         if disks.iter().all(|disk| disk.usage().failed) {
             tokio::time::sleep(REPORT_GRACE).await;
             tracing::error!(name: "no_disk_of_this_node_is_left_stopping", "all disks of this node have failed; aborting");

@@ -8,7 +8,7 @@ use wmall_runtime::metrics::{Metrics, MetricsError, ServerMetrics, set};
 use wmall_runtime::{Ops, Readiness, clock};
 use wmall_transport::Endpoint;
 
-use crate::disk::{DiskStore, Usage};
+use crate::disk::{DiskStore, DiskUsage};
 
 /// Role name shown by `/version` and in the metrics.
 pub(crate) const ROLE: &str = "data-node";
@@ -64,7 +64,7 @@ impl DataOps {
         })
     }
 
-    fn usages(&self) -> Vec<Usage> {
+    fn usages(&self) -> Vec<DiskUsage> {
         self.disks.iter().map(|disk| disk.usage()).collect()
     }
 }
@@ -82,7 +82,7 @@ impl Ops for DataOps {
         }
 
         let usages = self.usages();
-        let count = |is: fn(&Usage) -> bool| usages.iter().filter(|usage| is(usage)).count();
+        let count = |is: fn(&DiskUsage) -> bool| usages.iter().filter(|usage| is(usage)).count();
         match (count(|u| u.failed), count(|u| u.full)) {
             (0, 0) => Readiness::Ready,
             (failed, full) => Readiness::Degraded(format!(
@@ -98,7 +98,8 @@ impl Ops for DataOps {
         set(&self.bytes, usages.iter().map(|u| u.bytes).sum());
         set(&self.segments, usages.iter().map(|u| u.segment_bytes).sum());
 
-        let count = |is: fn(&Usage) -> bool| usages.iter().filter(|usage| is(usage)).count() as u64;
+        let count =
+            |is: fn(&DiskUsage) -> bool| usages.iter().filter(|usage| is(usage)).count() as u64;
         let failed = count(|u| u.failed);
         let full = count(|u| u.full && !u.failed);
         let writable = usages.len() as u64 - failed - full;

@@ -23,9 +23,9 @@ use wmall_traces::Frame;
 use wmall_transport::progress;
 use wmall_transport::{Body, Endpoint, Holder, Members, check_length};
 
-use crate::disk::{DiskStore, Look, PieceHeader, PieceState};
+use crate::disk::{DiskStore, PieceHeader, PieceState, Verification};
 use crate::relay::Relays;
-use crate::room::{IntakeRoom, POLL_INTERVAL, PutReservation, STEP};
+use crate::room::{POLL_INTERVAL, PutBudget, PutReservation, RESERVATION_STEP};
 use crate::topology_cache::{TopologyCache, TopologyView};
 
 /// How long receiving a chunk may make no progress.
@@ -38,11 +38,11 @@ pub(crate) struct PutHandler {
     disks: Arc<Vec<Arc<DiskStore>>>,
     metadata: Arc<Members>,
     /// Held while the cluster map is fetched, so that concurrent puts do not all request it.
-    asking: tokio::sync::Mutex<()>,
-    room: Arc<IntakeRoom>,
+    map_fetch_lock: tokio::sync::Mutex<()>,
+    client_budget: Arc<PutBudget>,
     /// Separate memory budget for relayed puts. A primary waits for its relays, so a relay that had to wait
     /// for a primary could deadlock.
-    relay_room: Arc<IntakeRoom>,
+    relay_budget: Arc<PutBudget>,
 }
 
 impl PutHandler {
@@ -52,17 +52,17 @@ impl PutHandler {
         map: Arc<TopologyCache>,
         disks: Arc<Vec<Arc<DiskStore>>>,
     ) -> Self {
-        let room = IntakeRoom::of_users();
-        let relay_room = IntakeRoom::of_relays();
-        let asking = tokio::sync::Mutex::new(());
+        let client_budget = PutBudget::for_clients();
+        let relay_budget = PutBudget::for_relays();
+        let map_fetch_lock = tokio::sync::Mutex::new(());
         Self {
             endpoint,
             map,
             disks,
             metadata,
-            asking,
-            room,
-            relay_room,
+            map_fetch_lock,
+            client_budget,
+            relay_budget,
         }
     }
 
@@ -82,26 +82,27 @@ impl PutHandler {
         check_form(from, &request, scheme)?;
         let disk = self.admit(row, &request)?;
 
-        let cuts = is_encoded_here(&request, scheme);
+        let encodes = is_encoded_here(&request, scheme);
         let memory = memory_needed(&request, scheme);
-        let room = if from == Role::Data {
-            &self.relay_room
+        let budget = if from == Role::Data {
+            &self.relay_budget
         } else {
-            &self.room
+            &self.client_budget
         };
-        let berth = room.begin(holder, memory).await?;
+        let reservation = budget.begin(holder, memory).await?;
 
-        let mut relays = Relays::new(self.endpoint.clone(), berth.clone());
-        let (shard, parts, crc) = if cuts {
-            let chunk = receive(&request, body, &relays, &berth).await?;
-            berth.reach(memory).await;
-            let cutting = wmall_tasks::blocking(move || cut(scheme, &chunk.parts));
-            let (pieces, shards) = cutting.await.map_err(RpcError::internal)??;
+        let mut relays = Relays::new(self.endpoint.clone(), reservation.clone());
+        let (shard, parts, crc) = if encodes {
+            let chunk = receive(&request, body, &relays, &reservation).await?;
+            reservation.grow_to(memory).await;
+            let encoding = wmall_tasks::blocking(move || encode_shards(scheme, &chunk.parts));
+            let (pieces, shards) = encoding.await.map_err(RpcError::internal)??;
 
             relays.start(
                 &request,
                 scheme.piece_length(request.length),
-                (&known, row),
+                &known,
+                row,
                 &shards,
             );
             relays.feed_each(&pieces);
@@ -113,17 +114,18 @@ impl PutHandler {
             let crc = crc32c::crc32c(&piece);
             (shards.get(own).copied(), vec![piece], crc)
         } else {
-            relays.start(&request, request.length, (&known, row), &[]);
-            let Received { parts, crc } = receive(&request, body, &relays, &berth).await?;
+            relays.start(&request, request.length, &known, row, &[]);
+            let ReceivedPiece { parts, crc } =
+                receive(&request, body, &relays, &reservation).await?;
             (request.shard, parts, crc)
         };
-        berth.stop_growing();
+        reservation.stop_growing();
         relays.close();
 
         let header = header_of(&request, shard);
         let cold = !scheme.is_asked_first(&request.chunk, request.slot);
         relays.write_own(request.slot, async move {
-            write(&disk, header, (parts, crc), cold, cuts).await
+            write(&disk, header, (parts, crc), cold, encodes).await
         });
 
         let (receipts, failures) = relays.receipts(receipts_wanted(&request, scheme)).await;
@@ -136,7 +138,7 @@ impl PutHandler {
         &self,
         from: Role,
         request: PutRequest,
-        turn: impl Future<Output = Result<T, RpcError>>,
+        permit: impl Future<Output = Result<T, RpcError>>,
     ) -> Result<PutOutcome, RpcError> {
         self.map.check_level(from)?;
         let known = self.map_for(std::slice::from_ref(&request)).await?;
@@ -156,7 +158,7 @@ impl PutHandler {
         };
         disk.locate(&header.key())?.ok_or_else(missing)?;
 
-        let _turn = turn.await?;
+        let _permit = permit.await?;
         let receipt = disk.stamp(header).await?.ok_or_else(missing)?;
         Ok(PutOutcome {
             receipts: vec![receipt],
@@ -178,7 +180,7 @@ impl PutHandler {
     }
 
     /// Returns this node's current cluster map.
-    pub(crate) fn known(&self) -> TopologyView {
+    pub(crate) fn current_map(&self) -> TopologyView {
         self.map.get()
     }
 
@@ -194,7 +196,7 @@ impl PutHandler {
             return Ok(known);
         }
 
-        let _one_at_a_time = self.asking.lock().await;
+        let _one_at_a_time = self.map_fetch_lock.lock().await;
         let version = known.topology.version;
         if self.map.get().topology.version == version {
             let ask = MetadataRequest::GetTopology {
@@ -309,7 +311,7 @@ fn hash_mismatch() -> RpcError {
 }
 
 /// The verified bytes of a put, with their CRC.
-struct Received {
+struct ReceivedPiece {
     parts: Vec<Bytes>,
     crc: u32,
 }
@@ -320,20 +322,25 @@ async fn receive(
     request: &PutRequest,
     body: &mut Body,
     relays: &Relays,
-    berth: &PutReservation,
-) -> Result<Received, RpcError> {
+    reservation: &PutReservation,
+) -> Result<ReceivedPiece, RpcError> {
     let _frame = Frame::enter("receiving");
     let mut hasher = PartHasher::default();
     let mut crc = 0;
-    let mut held = None::<Bytes>;
-    let receiving = read_body(body, request.length as usize, berth, |part: &Bytes| {
-        hasher.update(part);
-        crc = crc32c::crc32c_append(crc, part);
-        // Hold back the last part until the hash is verified, so that no relay completes with bad data.
-        if let Some(before) = held.replace(part.clone()) {
-            relays.feed_all(&before);
-        }
-    });
+    let mut held_back = None::<Bytes>;
+    let receiving = read_body(
+        body,
+        request.length as usize,
+        reservation,
+        |part: &Bytes| {
+            hasher.update(part);
+            crc = crc32c::crc32c_append(crc, part);
+            // Hold back the last part until the hash is verified, so that no relay completes with bad data.
+            if let Some(before) = held_back.replace(part.clone()) {
+                relays.feed_all(&before);
+            }
+        },
+    );
 
     let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the chunk");
     let parts = progress::timeout(RECEIVE_TIMEOUT, receiving)
@@ -343,8 +350,8 @@ async fn receive(
     if hasher.finish() != expected_digest(request) {
         return Err(hash_mismatch());
     }
-    held.iter().for_each(|last| relays.feed_all(last));
-    Ok(Received { parts, crc })
+    held_back.iter().for_each(|last| relays.feed_all(last));
+    Ok(ReceivedPiece { parts, crc })
 }
 
 /// Reads `length` bytes, reserving memory before each step. Fails if the sender is too slow while other puts
@@ -352,28 +359,28 @@ async fn receive(
 async fn read_body(
     body: &mut Body,
     length: usize,
-    berth: &PutReservation,
+    reservation: &PutReservation,
     mut each: impl FnMut(&Bytes) + Send,
 ) -> Result<Vec<Bytes>, RpcError> {
     let mut parts = Vec::new();
     let mut received = 0;
-    let mut room = 0;
+    let mut reserved = 0;
     loop {
-        if received == room && room < length {
-            room = length.min(room + STEP);
-            berth.reach(room as u64).await;
+        if received == reserved && reserved < length {
+            reserved = length.min(reserved + RESERVATION_STEP);
+            reservation.grow_to(reserved as u64).await;
         }
 
         // At the end, try to read one more byte to detect a body that is too long.
-        let most = (room - received).max(1);
+        let most = (reserved - received).max(1);
         let next = match tokio::time::timeout(POLL_INTERVAL, body.next_of(most)).await {
             Ok(next) => next?,
             Err(_) => {
-                berth.check_pace(received as u64)?;
+                reservation.check_pace(received as u64)?;
                 continue;
             }
         };
-        berth.check_pace(received as u64)?;
+        reservation.check_pace(received as u64)?;
         let Some(part) = next else { break };
 
         received += part.len();
@@ -388,7 +395,7 @@ async fn read_body(
 }
 
 /// Erasure-codes a verified chunk into shards.
-fn cut(scheme: Scheme, chunk: &[Bytes]) -> Result<(Vec<Bytes>, Vec<Shard>), RpcError> {
+fn encode_shards(scheme: Scheme, chunk: &[Bytes]) -> Result<(Vec<Bytes>, Vec<Shard>), RpcError> {
     let chunk_length = chunk.iter().map(Bytes::len).sum::<usize>() as u32;
     let stripe =
         Stripe::new(scheme).map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
@@ -484,7 +491,7 @@ async fn write(
     certain: bool,
 ) -> Result<SignedReceipt, RpcError> {
     let _writing = disk.shards_in_flight.begin(&header)?;
-    let Some(there) = disk.locate(&header.key())? else {
+    let Some(stored) = disk.locate(&header.key())? else {
         return disk.put(header, parts, crc, cold).await;
     };
     if let Some(receipt) = disk.stamp(header).await? {
@@ -495,16 +502,16 @@ async fn write(
     // encoded (`certain`) replaces a staged one, which no commit can rely on. Otherwise the stored shard is
     // kept if its bytes are intact.
     let differs = header.shard.is_some()
-        && there.slot == header.slot
-        && there.digest(&header.key()) != header.digest();
-    if differs && certain && there.state == PieceState::Staged {
+        && stored.slot == header.slot
+        && stored.digest(&header.key()) != header.digest();
+    if differs && certain && stored.state == PieceState::Staged {
         tracing::warn!(
             name: "a_wrong_shard_that_was_staged_is_replaced",
             disk = %disk.name, chunk = %header.chunk,
             "replacing a staged shard that does not match its chunk"
         );
         disk.record_replaced(header.key());
-    } else if differs && let Look::Good(_) = disk.look_in_turn(header.key()).await? {
+    } else if differs && let Verification::Good(_) = disk.verify_with_permit(header.key()).await? {
         let reason = format!(
             "slot {} of chunk {} already holds a different shard",
             header.slot, header.chunk
@@ -556,17 +563,17 @@ mod tests {
             .map_err(|e| e.code)
     }
 
-    fn held(disk: &DiskStore) -> [u8; 32] {
+    fn stored_digest(disk: &DiskStore) -> [u8; 32] {
         let key = shard(b"").key();
         disk.locate(&key).unwrap().unwrap().digest(&key)
     }
 
     #[tokio::test]
     async fn verified_shard_replaces_staged_but_not_committed_shard() {
-        let folder = tempfile::tempdir().unwrap();
-        Superblock::format(folder.path()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        Superblock::format(directory.path()).unwrap();
         let name = "d1".parse().unwrap();
-        let path = folder.path().to_path_buf();
+        let path = directory.path().to_path_buf();
         let config = DiskConfig {
             name,
             path,
@@ -586,7 +593,7 @@ mod tests {
 
         let relayed = write_shard(&disk, b"relayed", false).await;
         assert_eq!(
-            (relayed, held(&disk)),
+            (relayed, stored_digest(&disk)),
             (Err(ErrorCode::BadReceipt), digest(b"staged first"))
         );
 
@@ -594,12 +601,12 @@ mod tests {
             write_shard(&disk, b"right", true).await,
             Ok(digest(b"right"))
         );
-        assert_eq!(held(&disk), digest(b"right"));
+        assert_eq!(stored_digest(&disk), digest(b"right"));
 
         // The commit may rely on the replaced shard's receipt, so the current shard is reported for
         // verification.
         let chunk = shard(b"").key();
-        disk.follow(
+        disk.apply_feed(
             vec![FeedItem::Committed {
                 chunk,
                 counted: vec![DiskId(4)],
@@ -626,6 +633,6 @@ mod tests {
             Err(ErrorCode::BadReceipt),
             "it is committed"
         );
-        assert_eq!(held(&disk), digest(b"right"));
+        assert_eq!(stored_digest(&disk), digest(b"right"));
     }
 }

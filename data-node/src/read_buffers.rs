@@ -15,9 +15,9 @@ const MAX_IDLE_BUFFERS: usize = 48;
 pub(crate) struct ReadBuffers(Arc<Mutex<Vec<Vec<u8>>>>);
 
 /// A buffer in use, which returns to its pool on drop.
-struct Lent {
+struct PooledBuffer {
     bytes: Vec<u8>,
-    home: ReadBuffers,
+    pool: ReadBuffers,
 }
 
 impl ReadBuffers {
@@ -38,24 +38,24 @@ impl ReadBuffers {
             return read(&mut bytes).then(|| bytes.into());
         }
 
-        let kept = self.free().pop();
-        let mut lent = Lent {
-            bytes: kept.unwrap_or_else(|| vec![0; length]),
-            home: self.clone(),
+        let idle = self.free().pop();
+        let mut buffer = PooledBuffer {
+            bytes: idle.unwrap_or_else(|| vec![0; length]),
+            pool: self.clone(),
         };
-        read(&mut lent.bytes).then(|| Bytes::from_owner(lent))
+        read(&mut buffer.bytes).then(|| Bytes::from_owner(buffer))
     }
 }
 
-impl AsRef<[u8]> for Lent {
+impl AsRef<[u8]> for PooledBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl Drop for Lent {
+impl Drop for PooledBuffer {
     fn drop(&mut self) {
-        let mut free = self.home.free();
+        let mut free = self.pool.free();
         if free.len() < MAX_IDLE_BUFFERS {
             free.push(std::mem::take(&mut self.bytes));
         }
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_buffer_is_used_again_once_all_its_bytes_are_let_go_and_few_are_kept() {
+    fn released_buffers_are_reused_and_pool_is_bounded() {
         let buffers = ReadBuffers::default();
         let filled = |byte| {
             buffers.fill(CACHED_PART, |buffer| {

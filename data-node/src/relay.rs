@@ -38,26 +38,26 @@ pub(crate) fn local_timeout() -> RpcError {
 pub(crate) struct Relays {
     endpoint: Endpoint,
     /// The put's memory reservation, which every relay holds until it finishes.
-    room: Arc<PutReservation>,
+    reservation: Arc<PutReservation>,
     /// Time added to the grace period, to allow for the most distant relay target.
     allowance: Duration,
     progress: Progress,
-    feeds: Vec<Feed>,
+    feeds: Vec<RelayFeed>,
     running: JoinSet<(u8, Result<SignedReceipt, RpcError>)>,
     failures: Vec<SlotFailure>,
 }
 
 /// Channel that feeds data to one relay. Dropping it signals the end of the data.
-struct Feed {
+struct RelayFeed {
     slot: u8,
     parts: mpsc::UnboundedSender<Bytes>,
 }
 
 impl Relays {
-    pub(crate) fn new(endpoint: Endpoint, room: Arc<PutReservation>) -> Self {
+    pub(crate) fn new(endpoint: Endpoint, reservation: Arc<PutReservation>) -> Self {
         Self {
             endpoint,
-            room,
+            reservation,
             allowance: Duration::ZERO,
             progress: Progress::default(),
             feeds: Vec::new(),
@@ -72,7 +72,8 @@ impl Relays {
         &mut self,
         request: &PutRequest,
         length: u32,
-        (known, row): (&TopologyView, &PgRow),
+        known: &TopologyView,
+        row: &PgRow,
         shards: &[Shard],
     ) {
         for &slot in request.relay.iter().take(row.slots.len()) {
@@ -103,19 +104,21 @@ impl Relays {
     fn spawn(&mut self, target: Target, relayed: PutRequest) {
         let slot = relayed.slot;
         let endpoint = self.endpoint.clone();
-        let room = self.room.clone();
+        let reservation = self.reservation.clone();
         let (parts, queue) = mpsc::unbounded_channel::<Bytes>();
         self.allowance = self.allowance.max(endpoint.allowance([&target]));
 
         let relaying = async move {
             (
                 slot,
-                room.track(relay(&endpoint, &target, relayed, queue)).await,
+                reservation
+                    .track(relay(&endpoint, &target, relayed, queue))
+                    .await,
             )
         };
         self.running
             .spawn_boxed(progress::inherit(self.progress.track(relaying)).in_current_span());
-        self.feeds.push(Feed { slot, parts });
+        self.feeds.push(RelayFeed { slot, parts });
     }
 
     /// Writes the primary's own piece concurrently with the relays. A slow write continues in the background.
@@ -124,9 +127,9 @@ impl Relays {
         slot: u8,
         writing: impl Future<Output = Result<SignedReceipt, RpcError>> + Send + 'static,
     ) {
-        let room = self.room.clone();
+        let reservation = self.reservation.clone();
         let writing = async move {
-            let _room = room;
+            let _reservation = reservation;
             (
                 slot,
                 tokio::time::timeout(RELAY_TIMEOUT, writing)

@@ -1,13 +1,13 @@
 //! Memory budget for incoming chunks, shared among their senders.
 //!
-//! A put is subject to two limits. Announced bytes count only against the sending principal ([`ANNOUNCED`]),
+//! A put is subject to two limits. Announced bytes count only against the sending principal ([`MAX_ANNOUNCED_BYTES`]),
 //! so announcing a length and never sending it blocks no other principal. Received bytes count against a
-//! shared budget ([`ARRIVED`]), and are reserved one [`STEP`] at a time before they are read.
+//! shared budget ([`RECEIVED_BUDGET`]), and are reserved one [`RESERVATION_STEP`] at a time before they are read.
 //!
 //! Partly received puts hold memory while waiting for more, so they could deadlock. These rules prevent that:
 //!
 //! - The oldest put that still needs memory may exceed the budget. Only one put at a time does so, and the
-//!   next waits until it has finished. Memory use is therefore at most [`ARRIVED`] plus one chunk and its
+//!   next waits until it has finished. Memory use is therefore at most [`RECEIVED_BUDGET`] plus one chunk and its
 //!   shards.
 //! - A put whose sender is slower than [`MIN_BYTES_PER_SECOND`] while another principal waits is rejected, so the next put
 //!   becomes the oldest.
@@ -31,12 +31,12 @@ const MIB: u64 = 1 << 20;
 
 /// Maximum bytes that one principal's puts may have announced, counting both chunks and their shards. There
 /// is no limit across principals.
-const ANNOUNCED: u64 = 40 * MIB;
-/// Maximum announced bytes for the relayed puts of one primary. Larger than `ANNOUNCED`, so that one client
+const MAX_ANNOUNCED_BYTES: u64 = 40 * MIB;
+/// Maximum announced bytes for the relayed puts of one primary. Larger than `MAX_ANNOUNCED_BYTES`, so that one client
 /// cannot use up the primary's whole allowance.
-const RELAYED: u64 = 4 * ANNOUNCED;
+const MAX_RELAYED_BYTES: u64 = 4 * MAX_ANNOUNCED_BYTES;
 /// Shared budget for received bytes and the shards encoded from them.
-const ARRIVED: Bounds = Bounds {
+const RECEIVED_BUDGET: Bounds = Bounds {
     room: 48 * MIB,
     most: 48 * MIB,
     kept: 8 * MIB,
@@ -44,29 +44,29 @@ const ARRIVED: Bounds = Bounds {
     reserve: 0,
 };
 /// Bytes of memory reserved at a time.
-pub(crate) const STEP: usize = 256 << 10;
+pub(crate) const RESERVATION_STEP: usize = 256 << 10;
 /// How long a put waits for its principal's other puts to free up announced bytes, while no relay
 /// makes progress.
-const ROOM_TIMEOUT: Duration = Duration::from_secs(5);
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit on the total wait for announced bytes, even while relays make progress.
 const LONGEST_WAIT: Duration = Duration::from_secs(600);
 /// Minimum rate, in bytes per second, that a sender must sustain while other principals wait.
 const MIN_BYTES_PER_SECOND: u64 = 256 << 10;
 /// Grace period at the start of a put, during which its rate is not checked.
-const SETTLING: Duration = Duration::from_secs(1);
+const PACE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 /// Interval between checks of whether a put has become the oldest or is too slow.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns whether a sender is too slow and must be rejected.
 fn is_too_slow(received: u64, elapsed: Duration, others_wait: bool) -> bool {
     others_wait
-        && elapsed > SETTLING
+        && elapsed > PACE_GRACE_PERIOD
         && u128::from(received) * 1000 < u128::from(MIN_BYTES_PER_SECOND) * elapsed.as_millis()
 }
 
 /// The puts that still need memory, in arrival order, and the number of waiting puts per principal.
 #[derive(Default)]
-struct Queue {
+struct PutQueue {
     next: u64,
     growing: BTreeMap<u64, Holder>,
     /// The put that was allowed to exceed the budget, until it finishes.
@@ -75,21 +75,21 @@ struct Queue {
 }
 
 /// Memory budget for one kind of put: from clients, or relayed.
-pub(crate) struct IntakeRoom {
+pub(crate) struct PutBudget {
     announced: Room<Holder>,
     most_announced: u64,
     /// True for relayed puts. One principal then represents many senders, so a slow put also yields to puts
     /// of the same principal.
     relayed: bool,
     arrived: Room<Holder>,
-    queue: Mutex<Queue>,
+    queue: Mutex<PutQueue>,
     /// Progress of the relays, which free memory when they finish.
     relays: Progress,
 }
 
 /// One put's reservation in the memory budget, released on drop.
 pub(crate) struct PutReservation {
-    room: Arc<IntakeRoom>,
+    budget: Arc<PutBudget>,
     holder: Holder,
     number: u64,
     begun: Instant,
@@ -99,13 +99,13 @@ pub(crate) struct PutReservation {
     arrived: Reservation<Holder>,
 }
 
-impl IntakeRoom {
-    pub(crate) fn of_users() -> Arc<Self> {
-        Self::new(ANNOUNCED, false)
+impl PutBudget {
+    pub(crate) fn for_clients() -> Arc<Self> {
+        Self::new(MAX_ANNOUNCED_BYTES, false)
     }
 
-    pub(crate) fn of_relays() -> Arc<Self> {
-        Self::new(RELAYED, true)
+    pub(crate) fn for_relays() -> Arc<Self> {
+        Self::new(MAX_RELAYED_BYTES, true)
     }
 
     fn new(most_announced: u64, relayed: bool) -> Arc<Self> {
@@ -117,7 +117,7 @@ impl IntakeRoom {
             reserve: 0,
         };
         let announced = Room::new(announced);
-        let arrived = Room::new(ARRIVED);
+        let arrived = Room::new(RECEIVED_BUDGET);
 
         Arc::new(Self {
             announced,
@@ -129,7 +129,7 @@ impl IntakeRoom {
         })
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+    fn queue(&self) -> MutexGuard<'_, PutQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -155,7 +155,7 @@ impl IntakeRoom {
             );
         let announced = self
             .relays
-            .timeout(ROOM_TIMEOUT, taking)
+            .timeout(ADMISSION_TIMEOUT, taking)
             .await
             .ok()
             .and_then(Result::ok);
@@ -173,12 +173,12 @@ impl IntakeRoom {
         queue.growing.insert(number, holder.clone());
         drop(queue);
 
-        let room = self.clone();
+        let budget = self.clone();
         let holder = holder.clone();
         let begun = Instant::now();
         let waited_ms = AtomicU64::new(0);
         Ok(Arc::new(PutReservation {
-            room,
+            budget,
             holder,
             number,
             begun,
@@ -192,12 +192,12 @@ impl IntakeRoom {
 impl PutReservation {
     /// Runs a relay of this put. Puts that wait for memory do not time out while it makes progress.
     pub(crate) fn track<F: Future>(&self, relay: F) -> impl Future<Output = F::Output> + use<F> {
-        self.room.relays.track(relay)
+        self.budget.relays.track(relay)
     }
 
     /// Grows the reservation to `bytes` in total, waiting for other puts to finish if the budget is
     /// exhausted.
-    pub(crate) async fn reach(&self, bytes: u64) {
+    pub(crate) async fn grow_to(&self, bytes: u64) {
         let more = bytes.saturating_sub(self.arrived.size());
         if more == 0 || self.arrived.grow(more).is_ok() {
             return;
@@ -205,7 +205,7 @@ impl PutReservation {
 
         let _waiting = Waiting::new(self);
         let since = Instant::now();
-        self.room.relays.share(self.wait_for(more)).await;
+        self.budget.relays.share(self.wait_for(more)).await;
         self.waited_ms
             .fetch_add(since.elapsed().as_millis() as u64, Ordering::Relaxed);
     }
@@ -213,7 +213,7 @@ impl PutReservation {
     async fn wait_for(&self, more: u64) {
         let _frame = Frame::enter("waiting for room");
         loop {
-            let given = self.room.arrived.given();
+            let released = self.budget.arrived.given();
             if self.arrived.grow(more).is_ok() {
                 return;
             }
@@ -223,13 +223,13 @@ impl PutReservation {
 
             // Poll as well: when an older put stops growing, this one may become the oldest without any
             // memory being released.
-            let _ = tokio::time::timeout(POLL_INTERVAL, given).await;
+            let _ = tokio::time::timeout(POLL_INTERVAL, released).await;
         }
     }
 
     /// Fails if the sender is too slow while other puts wait for memory.
     pub(crate) fn check_pace(&self, received: u64) -> Result<(), RpcError> {
-        let others_wait = self.room.others_wait(&self.holder);
+        let others_wait = self.budget.others_wait(&self.holder);
         let waited = Duration::from_millis(self.waited_ms.load(Ordering::Relaxed));
         if !is_too_slow(
             received,
@@ -249,13 +249,13 @@ impl PutReservation {
 
     /// Records that the put needs no more memory.
     pub(crate) fn stop_growing(&self) {
-        self.room.queue().growing.remove(&self.number);
+        self.budget.queue().growing.remove(&self.number);
     }
 
     /// Claims the right to exceed the budget. Succeeds only if this is the oldest put that needs memory and
     /// no other put holds that right.
     fn may_force(&self) -> bool {
-        let mut queue = self.room.queue();
+        let mut queue = self.budget.queue();
         let oldest = queue.growing.keys().next() == Some(&self.number);
         let may = oldest && queue.forced.is_none_or(|forced| forced == self.number);
         if may {
@@ -267,7 +267,7 @@ impl PutReservation {
 
 impl Drop for PutReservation {
     fn drop(&mut self) {
-        let mut queue = self.room.queue();
+        let mut queue = self.budget.queue();
         queue.growing.remove(&self.number);
         queue.forced.take_if(|forced| *forced == self.number);
     }
@@ -277,20 +277,20 @@ impl Drop for PutReservation {
 struct Waiting<'a>(&'a PutReservation);
 
 impl<'a> Waiting<'a> {
-    fn new(berth: &'a PutReservation) -> Self {
-        *berth
-            .room
+    fn new(reservation: &'a PutReservation) -> Self {
+        *reservation
+            .budget
             .queue()
             .waiting
-            .entry(berth.holder.clone())
+            .entry(reservation.holder.clone())
             .or_insert(0) += 1;
-        Self(berth)
+        Self(reservation)
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        let mut queue = self.0.room.queue();
+        let mut queue = self.0.budget.queue();
         if let Some(waiting) = queue.waiting.get_mut(&self.0.holder) {
             *waiting -= 1;
             if *waiting == 0 {
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_is_too_slow_only_for_others_and_only_in_the_long_run() {
+    fn pace_is_enforced_only_after_grace_if_others_wait() {
         let seconds = Duration::from_secs;
         assert!(is_too_slow(2 * MIN_BYTES_PER_SECOND - 1, seconds(2), true));
         assert!(!is_too_slow(2 * MIN_BYTES_PER_SECOND, seconds(2), true));
@@ -323,34 +323,34 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lengths_that_are_only_announced_keep_nobody_out() {
-        let room = IntakeRoom::of_users();
+    async fn announced_bytes_do_not_block_other_principals() {
+        let room = PutBudget::for_clients();
         let byzantine = holder("liar");
         let other = holder("other");
 
-        let mut berths = Vec::new();
+        let mut reservations = Vec::new();
         for _ in 0..2 {
-            berths.push(room.begin(&byzantine, 16 * MIB).await.unwrap());
+            reservations.push(room.begin(&byzantine, 16 * MIB).await.unwrap());
         }
         let third =
             tokio::time::timeout(Duration::from_millis(50), room.begin(&byzantine, 16 * MIB)).await;
         assert!(third.is_err(), "it waits for its own");
 
-        for berth in &berths {
-            berth.reach(STEP as u64).await;
+        for reservation in &reservations {
+            reservation.grow_to(RESERVATION_STEP as u64).await;
         }
 
         let put = room.begin(&other, 39 * MIB).await.unwrap();
-        put.reach(39 * MIB).await;
+        put.grow_to(39 * MIB).await;
         assert_eq!(
             room.arrived.standing(&byzantine).room,
-            39 * MIB + 2 * STEP as u64
+            39 * MIB + 2 * RESERVATION_STEP as u64
         );
     }
 
     #[tokio::test]
-    async fn puts_that_wait_for_each_other_end_one_after_the_other() {
-        let room = IntakeRoom::of_users();
+    async fn puts_over_budget_do_not_deadlock() {
+        let room = PutBudget::for_clients();
         let mut running = tokio::task::JoinSet::new();
         let all = 8;
         let barrier = Arc::new(tokio::sync::Barrier::new(8));
@@ -359,17 +359,17 @@ mod tests {
             let room = room.clone();
             let barrier = barrier.clone();
             running.spawn(async move {
-                let berth = room
+                let reservation = room
                     .begin(&holder(&format!("user-{n}")), 16 * MIB)
                     .await
                     .unwrap();
-                berth.reach(5 * MIB).await;
+                reservation.grow_to(5 * MIB).await;
                 // Every put now holds some memory, and together they need more than the budget.
                 barrier.wait().await;
-                berth.reach(16 * MIB).await;
-                let taken = room.arrived.standing(&berth.holder).room;
-                assert!(taken <= ARRIVED.room + 16 * MIB, "{taken}");
-                berth.stop_growing();
+                reservation.grow_to(16 * MIB).await;
+                let taken = room.arrived.standing(&reservation.holder).room;
+                assert!(taken <= RECEIVED_BUDGET.room + 16 * MIB, "{taken}");
+                reservation.stop_growing();
             });
         }
 
@@ -380,18 +380,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_is_slow_gives_its_place_up_when_another_one_waits() {
-        let room = IntakeRoom::of_users();
+    async fn slow_sender_is_rejected_when_another_waits() {
+        let room = PutBudget::for_clients();
         let mut slow = room.begin(&holder("slow"), 40 * MIB).await.unwrap();
-        slow.reach(40 * MIB).await;
+        slow.grow_to(40 * MIB).await;
         let more = room.begin(&holder("more"), 16 * MIB).await.unwrap();
-        more.reach(8 * MIB).await;
+        more.grow_to(8 * MIB).await;
         let late = room.begin(&holder("late"), 4 * MIB).await.unwrap();
         Arc::get_mut(&mut slow).unwrap().begun =
             Instant::now().checked_sub(Duration::from_secs(9)).unwrap();
         assert!(slow.check_pace(0).is_ok(), "nobody waits");
 
-        let waiting = tokio::spawn(async move { late.reach(4 * MIB).await });
+        let waiting = tokio::spawn(async move { late.grow_to(4 * MIB).await });
         while room.queue().waiting.is_empty() {
             tokio::task::yield_now().await;
         }
@@ -406,8 +406,8 @@ mod tests {
     async fn slow_relay_yields_to_relays_of_the_same_primary() {
         let primary = holder("data-1");
         for (room, slow_for_its_own) in [
-            (IntakeRoom::of_users(), false),
-            (IntakeRoom::of_relays(), true),
+            (PutBudget::for_clients(), false),
+            (PutBudget::for_relays(), true),
         ] {
             *room.queue().waiting.entry(primary.clone()).or_insert(0) += 1;
             assert_eq!(room.others_wait(&primary), slow_for_its_own);

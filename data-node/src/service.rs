@@ -1,5 +1,5 @@
 //! The data node's RPC handler. Data in the page cache is sent directly. Disk reads run on blocking threads,
-//! with their concurrency limited by [`READS`].
+//! with their concurrency limited by [`READ_LIMITS`].
 
 mod call;
 mod gate;
@@ -26,7 +26,7 @@ use wmall_transport::{
     Body, Handler, Holder, Incoming, Peer, Rate, Rates, Replier, Reservation, Room,
 };
 
-use self::call::{Call, Shown};
+use self::call::{AccessProofs, UnwrappedRequest};
 use crate::corrupt::BadPiece;
 use crate::disk::{DiskStore, PieceLocation};
 use crate::foreground::ForegroundLoad;
@@ -38,7 +38,7 @@ use crate::put::PutHandler;
 use crate::read_buffers::ReadBuffers;
 
 /// Concurrency limits for reading parts of pieces.
-const READS: Bounds = Bounds {
+const READ_LIMITS: Bounds = Bounds {
     room: 64,
     most: 40,
     kept: 24,
@@ -46,7 +46,7 @@ const READS: Bounds = Bounds {
     reserve: 16,
 };
 /// Concurrency limits for `CheckPiece` and `ClaimPiece` requests, each of which reads and hashes a whole piece.
-const CHECKS: Bounds = Bounds {
+const CHECK_LIMITS: Bounds = Bounds {
     room: 16,
     most: 4,
     kept: 8,
@@ -56,25 +56,25 @@ const CHECKS: Bounds = Bounds {
 /// How long a read or check waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Rate limit for reporting to the metadata nodes the intact shards whose digest a caller disputes.
-const DOUBTS: Rate = Rate {
+const DISPUTE_RATE: Rate = Rate {
     a_second: 5,
     burst: 100,
 };
 
 /// Concurrency limits, rate limit and buffers that all reads share.
-pub(crate) struct ReadRooms {
+pub(crate) struct ReadLimits {
     reads: Room<Holder>,
     checks: Room<Holder>,
     doubts: Mutex<Rates<()>>,
     buffers: ReadBuffers,
 }
 
-impl ReadRooms {
+impl ReadLimits {
     pub(crate) fn new() -> Self {
         let (doubts, buffers) = Default::default();
         Self {
-            reads: Room::new(READS),
-            checks: Room::new(CHECKS),
+            reads: Room::new(READ_LIMITS),
+            checks: Room::new(CHECK_LIMITS),
             doubts,
             buffers,
         }
@@ -85,8 +85,11 @@ impl ReadRooms {
 ///
 /// Move the permit into the thread that reads. A cancelled caller must not release it while a hung disk still
 /// blocks that thread.
-async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder>, RpcError> {
-    let turn = room
+async fn acquire_permit(
+    room: &Room<Holder>,
+    holder: &Holder,
+) -> Result<Reservation<Holder>, RpcError> {
+    let permit = room
         .take(
             holder.clone(),
             holder.role.is_privileged(),
@@ -101,7 +104,8 @@ async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder
             format!("{holder} has too many reads in flight on this data node"),
         )
     };
-    turn.map_err(busy)
+    permit
+        .map_err(busy)
         .map_err(|e| e.hint("send fewer requests concurrently, and try again"))
 }
 
@@ -120,7 +124,7 @@ pub(crate) struct Service {
     pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
     pub(crate) puts: PutHandler,
     pub(crate) grants: Arc<GrantKeys>,
-    pub(crate) rooms: ReadRooms,
+    pub(crate) limits: ReadLimits,
     pub(crate) calls: CallMetrics,
     pub(crate) activity: ActivityMetrics,
     pub(crate) telemetry: Arc<Telemetry>,
@@ -130,15 +134,16 @@ pub(crate) struct Service {
 
 impl Service {
     /// Handles a data request and sends the response. Returns true on success.
-    async fn answer(
+    async fn handle_data_request(
         &self,
         peer: &Peer,
-        (request, shown): (DataRequest, Shown),
+        request: DataRequest,
+        proofs: AccessProofs,
         mut body: Body,
         mut replier: Replier,
     ) -> bool {
         let holder = Arc::new(peer.actor());
-        if let Err(denied) = self.admit(&holder, &request, &shown).await {
+        if let Err(denied) = self.admit(&holder, &request, &proofs).await {
             replier.send(Err(denied)).await;
             return false;
         }
@@ -164,7 +169,11 @@ impl Service {
                 .map(Response::PutBatch),
             DataRequest::ClaimPiece(put) => self
                 .puts
-                .claim(holder.role, put, turn(&self.rooms.checks, &holder))
+                .claim(
+                    holder.role,
+                    put,
+                    acquire_permit(&self.limits.checks, &holder),
+                )
                 .await
                 .map(Response::Put),
             DataRequest::Put(put) => replier
@@ -177,7 +186,7 @@ impl Service {
                 pool,
                 chunk,
                 nonce,
-            }) => self.attest(&peer.node, PoolChunk { pool, chunk }, (disk, slot), nonce),
+            }) => self.attest(&peer.node, PoolChunk { pool, chunk }, disk, slot, nonce),
             DataRequest::Challenge(challenge) => self.challenge(&holder, challenge).await,
             DataRequest::ListPieces(ListRequest { disk, after }) => {
                 let disks = self.disks.clone();
@@ -228,7 +237,7 @@ impl Service {
     }
 
     /// Pretends that the piece is missing if a test has injected the `withhold` fault.
-    fn deny(&self, key: &PoolChunk) -> Result<(), RpcError> {
+    fn withhold_if_injected(&self, key: &PoolChunk) -> Result<(), RpcError> {
         #[cfg(feature = "testing")]
         if crate::injected::active().withhold {
             return Err(RpcError::not_found(format!(
@@ -245,14 +254,14 @@ impl Service {
             pool: challenge.pool,
             chunk: challenge.chunk,
         };
-        self.deny(&key)?;
+        self.withhold_if_injected(&key)?;
         let disk = self.disk(challenge.disk)?.clone();
 
-        let turn = turn(&self.rooms.reads, holder).await?;
+        let permit = acquire_permit(&self.limits.reads, holder).await?;
         let store = disk.clone();
         let answering = move || {
             let answer = challenge::answer(&store, &challenge);
-            drop(turn);
+            drop(permit);
             answer
         };
         let answer = wmall_tasks::blocking(answering)
@@ -287,7 +296,8 @@ impl Service {
         &self,
         by: &NodeName,
         key: PoolChunk,
-        (disk, slot): (DiskId, u8),
+        disk: DiskId,
+        slot: u8,
         nonce: [u8; 16],
     ) -> Result<Response, RpcError> {
         let signed = self.disk(disk)?.attest(&key, slot, nonce)?;
@@ -313,15 +323,15 @@ impl Service {
             return Ok(Response::Checked(PieceCheck::Absent));
         };
 
-        let turn = turn(&self.rooms.checks, holder).await?;
+        let permit = acquire_permit(&self.limits.checks, holder).await?;
         let store = disk.clone();
         let checking = move || {
             let checked = store.check(&key);
-            drop(turn);
+            drop(permit);
             checked
         };
-        let looked = wmall_tasks::blocking(checking).await;
-        let found = looked.map_err(RpcError::internal)??;
+        let outcome = wmall_tasks::blocking(checking).await;
+        let found = outcome.map_err(RpcError::internal)??;
 
         if found == PieceCheck::Bad {
             tracing::error!(
@@ -344,11 +354,11 @@ impl Service {
     /// are dropped.
     fn report_doubted(&self, disk: Arc<DiskStore>, key: PoolChunk, located: &PieceLocation) {
         let mut doubts = self
-            .rooms
+            .limits
             .doubts
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if doubts.take(&(), DOUBTS) {
+        if doubts.take(&(), DISPUTE_RATE) {
             let doubted = DoubtedPiece {
                 key,
                 slot: located.slot,
@@ -373,7 +383,7 @@ impl Service {
         disk: Option<DiskId>,
         slot: Option<u8>,
     ) {
-        let known = self.puts.known();
+        let known = self.puts.current_map();
         let Some((_, row)) = known.topology.row_of(key.pool, &key.chunk) else {
             return;
         };
@@ -390,7 +400,7 @@ impl Service {
         };
 
         if let Some(disk) = self.disks.iter().find(ours) {
-            disk.lacks(key, by);
+            disk.report_missing(key, by);
         }
     }
 }
@@ -414,10 +424,13 @@ impl Handler for Service {
             self.load.record(started);
         }
 
-        let ok = match Call::of(request) {
-            Call::Data(request, shown) => self.answer(&peer, (request, shown), body, replier).await,
-            Call::Other(MetadataRequest::GetTopology { known }) => {
-                let map = self.puts.known();
+        let ok = match UnwrappedRequest::of(request) {
+            UnwrappedRequest::Data(request, proofs) => {
+                self.handle_data_request(&peer, request, proofs, body, replier)
+                    .await
+            }
+            UnwrappedRequest::Other(MetadataRequest::GetTopology { known }) => {
+                let map = self.puts.current_map();
                 let topology = (map.topology.version > known).then(|| map.encoded());
                 let reply = TopologyReply {
                     topology,
@@ -427,31 +440,31 @@ impl Handler for Service {
                 replier.send(Ok(Response::Topology(reply))).await;
                 true
             }
-            Call::Other(MetadataRequest::Probe(nodes)) => {
+            UnwrappedRequest::Other(MetadataRequest::Probe(nodes)) => {
                 replier
                     .send(Ok(Response::Probed(self.puts.endpoint.probe(nodes).await)))
                     .await;
                 true
             }
-            Call::Other(MetadataRequest::Activity) => {
+            UnwrappedRequest::Other(MetadataRequest::Activity) => {
                 replier
                     .send(Ok(Response::Activity(self.activity.counters())))
                     .await;
                 true
             }
-            Call::Other(MetadataRequest::Report) => {
+            UnwrappedRequest::Other(MetadataRequest::Report) => {
                 replier
                     .send(Ok(Response::Report(Box::new(report(&self.telemetry)))))
                     .await;
                 true
             }
-            Call::Other(MetadataRequest::ChangeSetting { key, value }) => {
+            UnwrappedRequest::Other(MetadataRequest::ChangeSetting { key, value }) => {
                 let changed = live::change(&key, &value, &peer.actor().to_string());
                 let ok = changed.is_ok();
                 replier.send(changed.map(|()| Response::Done)).await;
                 ok
             }
-            Call::Other(_) => {
+            UnwrappedRequest::Other(_) => {
                 let reason = "this is a data node; send this request to a metadata node";
                 replier
                     .send(Err(RpcError::new(ErrorCode::BadRequest, reason)))

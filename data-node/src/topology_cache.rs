@@ -26,7 +26,7 @@ pub(crate) struct TopologyCache {
     known: RwLock<TopologyView>,
     /// Set if the cached map may be invalid, for example after a start or a metadata restore. The next map
     /// received then replaces it, whatever its version.
-    doubted: AtomicBool,
+    may_be_invalid: AtomicBool,
     /// The cluster's capacity level, from the latest heartbeat response.
     level: Mutex<CapacityLevel>,
     /// The cluster time last received, in milliseconds, and when it was received.
@@ -45,7 +45,7 @@ impl TopologyCache {
         let level = Mutex::new(CapacityLevel::Safe);
         Self {
             known,
-            doubted: AtomicBool::new(true),
+            may_be_invalid: AtomicBool::new(true),
             level,
             time: Mutex::default(),
         }
@@ -54,7 +54,7 @@ impl TopologyCache {
     /// Returns the map version to send in requests, or 0 to request the full map if the cached one may be
     /// invalid.
     pub(crate) fn version(&self) -> u64 {
-        if self.doubted.load(Ordering::Acquire) {
+        if self.may_be_invalid.load(Ordering::Acquire) {
             0
         } else {
             self.get().topology.version
@@ -65,14 +65,15 @@ impl TopologyCache {
     /// received. Uses the local clock until the first value arrives.
     pub(crate) fn now_ms(&self) -> u64 {
         let time = *self.time.lock().unwrap_or_else(PoisonError::into_inner);
-        let moved = |(ms, at): (u64, Instant)| ms.saturating_add(at.elapsed().as_millis() as u64);
-        time.map_or_else(wmall_runtime::clock::now_ms, moved)
+        let extrapolate =
+            |(ms, at): (u64, Instant)| ms.saturating_add(at.elapsed().as_millis() as u64);
+        time.map_or_else(wmall_runtime::clock::now_ms, extrapolate)
     }
 
     pub(crate) fn set_time(&self, now_ms: u64) {
         // A new cluster reports 0 until its clock is set.
-        let heard = (now_ms > 0).then(|| (now_ms, Instant::now()));
-        *self.time.lock().unwrap_or_else(PoisonError::into_inner) = heard;
+        let received = (now_ms > 0).then(|| (now_ms, Instant::now()));
+        *self.time.lock().unwrap_or_else(PoisonError::into_inner) = received;
     }
 
     pub(crate) fn set_level(&self, level: CapacityLevel) {
@@ -99,7 +100,7 @@ impl TopologyCache {
 
     /// Marks the cached map as invalid because the metadata has a new incarnation, as after a restore.
     pub(crate) fn invalidate(&self) {
-        self.doubted.store(true, Ordering::Release);
+        self.may_be_invalid.store(true, Ordering::Release);
     }
 
     pub(crate) fn get(&self) -> TopologyView {
@@ -118,9 +119,10 @@ impl TopologyCache {
 
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(topology) = topology
-            && (topology.version > known.topology.version || self.doubted.load(Ordering::Acquire))
+            && (topology.version > known.topology.version
+                || self.may_be_invalid.load(Ordering::Acquire))
         {
-            self.doubted.store(false, Ordering::Release);
+            self.may_be_invalid.store(false, Ordering::Release);
             known.topology = Arc::new(topology);
             known.encoded = Arc::default();
         }
@@ -135,15 +137,15 @@ impl TopologyCache {
     ///
     /// A delta for another base version is ignored, and the next heartbeat reports the cached version. If the
     /// base matches but the delta does not apply, the next heartbeat requests the full map.
-    pub(crate) fn change(&self, changes: TopologyDelta) {
+    pub(crate) fn apply_delta(&self, changes: TopologyDelta) {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-        if self.doubted.load(Ordering::Acquire) || changes.base != known.topology.version {
+        if self.may_be_invalid.load(Ordering::Acquire) || changes.base != known.topology.version {
             return;
         }
 
         known.encoded = Arc::default();
         if !Arc::make_mut(&mut known.topology).change(changes) {
-            self.doubted.store(true, Ordering::Release);
+            self.may_be_invalid.store(true, Ordering::Release);
         }
     }
 }

@@ -20,16 +20,16 @@ const VERSION: u8 = 3;
 const VERSION_OF_FORMAT_1: u8 = 2;
 
 /// Returns whether the first release wrote the map file in this directory.
-pub(crate) fn is_format_1(folder: &Path) -> bool {
-    let bytes = std::fs::read(folder.join(FILE)).unwrap_or_default();
+pub(crate) fn is_format_1(directory: &Path) -> bool {
+    let bytes = std::fs::read(directory.join(FILE)).unwrap_or_default();
     bytes.strip_prefix(MAGIC).and_then(<[u8]>::first) == Some(&VERSION_OF_FORMAT_1)
 }
 
 /// Header size in bytes: magic, version, zero padding and cluster id.
-const HEAD: usize = 32;
+const HEADER_BYTES: usize = 32;
 
 /// Durably replaces the map file in a disk's directory.
-pub(crate) fn save(folder: &Path, cluster: ClusterId, map: &Topology) -> std::io::Result<()> {
+pub(crate) fn save(directory: &Path, cluster: ClusterId, map: &Topology) -> std::io::Result<()> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&[VERSION, 0, 0, 0, 0, 0, 0, 0]);
     bytes.extend_from_slice(&cluster.0);
@@ -37,33 +37,33 @@ pub(crate) fn save(folder: &Path, cluster: ClusterId, map: &Topology) -> std::io
 
     let check = wmall_proto::ChunkId::of(&bytes);
     bytes.extend_from_slice(&check.0);
-    write_durably(folder, FILE, &bytes, 0o644)
+    write_durably(directory, FILE, &bytes, 0o644)
 }
 
 /// Returns the newest valid map in these directories, if there is one.
 pub(crate) fn newest<'a>(
-    folders: impl Iterator<Item = &'a Path>,
+    directories: impl Iterator<Item = &'a Path>,
     cluster: ClusterId,
 ) -> Option<Topology> {
-    folders
-        .filter_map(|folder| load(folder, cluster))
+    directories
+        .filter_map(|directory| load(directory, cluster))
         .max_by_key(|map| map.version)
 }
 
 fn load(folder: &Path, cluster: ClusterId) -> Option<Topology> {
     let bytes = fs::read(folder.join(FILE)).ok()?;
     let (body, check) = bytes.split_last_chunk::<32>()?;
-    let head = body.get(..HEAD)?;
+    let head = body.get(..HEADER_BYTES)?;
 
-    let good = head.starts_with(MAGIC) && head[8] == VERSION && head[16..] == cluster.0;
-    let whole = wmall_proto::ChunkId::of(body).0 == *check;
-    if !good || !whole {
+    let is_header_valid = head.starts_with(MAGIC) && head[8] == VERSION && head[16..] == cluster.0;
+    let is_intact = wmall_proto::ChunkId::of(body).0 == *check;
+    if !is_header_valid || !is_intact {
         tracing::warn!(name: "the_copy_of_the_map_is_of_no_use", folder = %folder.display(), "ignoring a saved cluster map that is damaged, has another format version or belongs to \
              another cluster");
         return None;
     }
 
-    codec::decode(&body[HEAD..]).ok()
+    codec::decode(&body[HEADER_BYTES..]).ok()
 }
 
 #[cfg(test)]
@@ -71,22 +71,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_good_map_of_this_cluster_is_taken() {
+    fn newest_valid_map_of_this_cluster_is_loaded() {
         let a = tempfile::tempdir().unwrap();
         let b = tempfile::tempdir().unwrap();
-        let folders = || [a.path(), b.path()].into_iter();
+        let directories = || [a.path(), b.path()].into_iter();
         let cluster = ClusterId([7; 16]);
         let map = |version| Topology {
             version,
             ..Topology::empty()
         };
-        assert_eq!(newest(folders(), cluster), None);
+        assert_eq!(newest(directories(), cluster), None);
 
         save(a.path(), cluster, &map(5)).unwrap();
         save(b.path(), cluster, &map(6)).unwrap();
-        assert_eq!(newest(folders(), cluster), Some(map(6)));
+        assert_eq!(newest(directories(), cluster), Some(map(6)));
         assert_eq!(
-            newest(folders(), ClusterId([8; 16])),
+            newest(directories(), ClusterId([8; 16])),
             None,
             "another cluster's"
         );
@@ -97,7 +97,7 @@ mod tests {
             let mut bad = good.clone();
             bad[at] ^= 1;
             fs::write(&path, bad).unwrap();
-            assert_eq!(newest(folders(), cluster), Some(map(5)), "byte {at}");
+            assert_eq!(newest(directories(), cluster), Some(map(5)), "byte {at}");
         }
     }
 }

@@ -27,7 +27,7 @@ use crate::config::BackupConfig;
 
 pub(crate) use watch::BackupWatch;
 
-use crate::born::Born;
+use crate::born::MemberIdentity;
 use crate::config::Config;
 use crate::init::InitError;
 use crate::leader::ClusterClock;
@@ -36,7 +36,7 @@ use crate::types::Member;
 use wmall_state::{Membership, State};
 
 /// Size in bytes of each read and send when streaming a snapshot.
-const PART: usize = 1 << 20;
+const STREAM_PART_BYTES: usize = 1 << 20;
 
 /// Writes and lists this member's snapshot files.
 pub(crate) struct Backups {
@@ -46,16 +46,16 @@ pub(crate) struct Backups {
 }
 
 /// A temporary snapshot file that is deleted on drop.
-pub(crate) struct Exported(PathBuf);
+pub(crate) struct TempSnapshot(PathBuf);
 
-impl Drop for Exported {
+impl Drop for TempSnapshot {
     fn drop(&mut self) {
         // A failure is harmless: leftover files are removed at the next start.
         let _ = fs::remove_file(&self.0);
     }
 }
 
-impl Exported {
+impl TempSnapshot {
     /// Streams the file as the body of a `Response::Snapshot`.
     pub(crate) async fn send(&self, replier: &mut Replier) -> Result<(), RpcError> {
         let mut file = tokio::fs::File::open(&self.0)
@@ -65,8 +65,11 @@ impl Exported {
         replier.start(Response::Snapshot { length }).await?;
 
         loop {
-            let mut part = Vec::with_capacity(PART);
-            let read = (&mut file).take(PART as u64).read_to_end(&mut part).await;
+            let mut part = Vec::with_capacity(STREAM_PART_BYTES);
+            let read = (&mut file)
+                .take(STREAM_PART_BYTES as u64)
+                .read_to_end(&mut part)
+                .await;
             if read.map_err(RpcError::internal)? == 0 {
                 return Ok(());
             }
@@ -77,12 +80,12 @@ impl Exported {
 
 impl Backups {
     /// Writes a snapshot of the current state to a new temporary file.
-    pub(crate) async fn export(&self, state: Arc<State>) -> Result<Exported, RpcError> {
+    pub(crate) async fn export(&self, state: Arc<State>) -> Result<TempSnapshot, RpcError> {
         let _frame = Frame::enter("writing a snapshot");
         let snapshots = self.snapshots.clone();
         let exported = wmall_tasks::blocking(move || {
             let path = snapshots.exporting(wmall_runtime::random::bytes());
-            let exported = Exported(path);
+            let exported = TempSnapshot(path);
             snapshots.write(&state, &exported.0).map(|_| exported)
         });
         exported
@@ -94,12 +97,12 @@ impl Backups {
     /// Lists this member's Raft snapshots and the files in its backup directory.
     pub(crate) fn list(&self) -> Result<Vec<SnapshotInfo>, RpcError> {
         let mut all = Vec::new();
-        let folders = [
+        let dirs = [
             (Some(self.snapshots.folder()), false),
             (self.config.as_ref().map(|c| &*c.dir), true),
         ];
 
-        for (folder, backup) in folders {
+        for (folder, backup) in dirs {
             let Some(folder) = folder else { continue };
             for path in snapshot_files(folder).map_err(RpcError::internal)? {
                 let Ok(meta) = fs::metadata(&path) else {
@@ -128,9 +131,9 @@ impl Backups {
 }
 
 /// Returns the snapshot files in a directory, oldest first. A missing directory counts as empty.
-pub(crate) fn snapshot_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+pub(crate) fn snapshot_files(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
-    let entries = match fs::read_dir(folder) {
+    let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(paths),
         entries => entries?,
     };
@@ -165,32 +168,33 @@ pub(crate) async fn run(
     let every_ms = every.as_millis() as u64;
     watch.begin(every_ms);
 
-    let mut tried = Instant::now();
+    let mut last_attempt = Instant::now();
     let mut failed = false;
-    let mut last = None;
-    let mut next = Instant::now();
+    let mut last_verified = None;
+    let mut next_verification = Instant::now();
     loop {
         tokio::time::sleep(POLL_INTERVAL.min(every)).await;
 
-        let folder = config.dir.clone();
+        let dir = config.dir.clone();
         let own = member.clone();
-        let looking = wmall_tasks::blocking(move || newest_of(&folder, &own));
-        let newest = looking
+        let scan = wmall_tasks::blocking(move || newest_backup_ms(&dir, &own));
+        let newest = scan
             .await
             .map_err(|e| e.to_string())
             .and_then(|newest| newest.map_err(|e| e.to_string()));
-        watch.looked(newest.clone());
+        watch.record_scan(newest.clone());
 
-        if next <= Instant::now() {
+        if next_verification <= Instant::now() {
             let begun = Instant::now();
             let task = wmall_traces::task("backup verification", None, None);
-            last = read_back(&config.dir, &member, last, &snapshots, &watch)
-                .instrument(task)
-                .await;
-            next = Instant::now() + begun.elapsed() * VERIFY_PAUSE_FACTOR;
+            last_verified =
+                verify_next_backup(&config.dir, &member, last_verified, &snapshots, &watch)
+                    .instrument(task)
+                    .await;
+            next_verification = Instant::now() + begun.elapsed() * VERIFY_PAUSE_FACTOR;
         }
 
-        let since_try = (tried.elapsed().as_millis() as u64, failed);
+        let since_try = (last_attempt.elapsed().as_millis() as u64, failed);
         let is_due = watch::is_due(
             every_ms,
             clock.now_ms(),
@@ -208,13 +212,13 @@ pub(crate) async fn run(
         let now_ms = clock.now_ms();
         let task = wmall_traces::task("backup", None, None);
         let writing =
-            move || task.in_scope(|| backup_once(&config, &member, (&state, &snapshots), now_ms));
+            move || task.in_scope(|| backup_once(&config, &member, &state, &snapshots, now_ms));
         let written = wmall_tasks::blocking(writing).await;
         let written = written
             .map_err(|e| e.to_string())
-            .and_then(|w| w.map_err(|e| shown(&e)));
+            .and_then(|w| w.map_err(|e| format_error_chain(&e)));
 
-        tried = Instant::now();
+        last_attempt = Instant::now();
         failed = written.is_err();
         match &written {
             Ok(path) => tracing::info!(
@@ -228,24 +232,24 @@ pub(crate) async fn run(
                 "cannot write a backup"
             ),
         }
-        watch.wrote(written.map(|_| now_ms));
+        watch.record_write(written.map(|_| now_ms));
     }
 }
 
 /// Verifies this member's next backup after `last`, wrapping around, so that corruption is found while other
 /// backups still exist. Returns the file that was checked.
-async fn read_back(
-    folder: &Path,
+async fn verify_next_backup(
+    dir: &Path,
     member: &str,
     last: Option<PathBuf>,
     snapshots: &Arc<SnapshotFolder>,
     watch: &BackupWatch,
 ) -> Option<PathBuf> {
-    let folder = folder.to_path_buf();
+    let dir = dir.to_path_buf();
     let member = member.to_string();
     let snapshots = snapshots.clone();
     let reading = wmall_tasks::blocking(move || {
-        let files = own_files(&folder, &member).ok()?;
+        let files = member_backups(&dir, &member).ok()?;
         let next = files
             .iter()
             .find(|file| Some(*file) > last.as_ref())
@@ -253,7 +257,10 @@ async fn read_back(
             .cloned();
         let checked = next.map(|file| {
             (
-                snapshots.check(&file).map(drop).map_err(|e| shown(&e)),
+                snapshots
+                    .check(&file)
+                    .map(drop)
+                    .map_err(|e| format_error_chain(&e)),
                 file,
             )
         });
@@ -267,42 +274,42 @@ async fn read_back(
             .to_string_lossy()
             .into_owned()
     };
-    watch.retain(|damaged| files.iter().any(|file| name(file) == damaged));
+    watch.forget_deleted_damage(|damaged| files.iter().any(|file| name(file) == damaged));
 
     let (outcome, file) = checked?;
     // A file that has disappeared in the meantime was pruned, not damaged.
     if outcome.is_ok() || file.exists() {
-        watch.read_back(name(&file), outcome);
+        watch.record_verification(name(&file), outcome);
     }
     Some(file)
 }
 
 /// Formats an error together with its chain of causes.
-fn shown(error: &dyn std::error::Error) -> String {
+fn format_error_chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |e| e.source());
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }
 
 /// Returns the backups that `member` wrote, oldest first.
-fn own_files(folder: &Path, member: &str) -> std::io::Result<Vec<PathBuf>> {
-    let mut files = snapshot_files(folder)?;
-    files.retain(|file| named(file).is_some_and(|(_, own)| own == member));
+fn member_backups(dir: &Path, member: &str) -> std::io::Result<Vec<PathBuf>> {
+    let mut files = snapshot_files(dir)?;
+    files.retain(|file| parse_backup_name(file).is_some_and(|(_, own)| own == member));
     Ok(files)
 }
 
 /// Returns the cluster time, in milliseconds, of the newest backup of `member`.
 ///
 /// A missing directory is not an error, since the first backup creates it. A file in its place is an error.
-fn newest_of(folder: &Path, member: &str) -> std::io::Result<Option<u64>> {
-    Ok(own_files(folder, member)?
+fn newest_backup_ms(dir: &Path, member: &str) -> std::io::Result<Option<u64>> {
+    Ok(member_backups(dir, member)?
         .iter()
-        .filter_map(|file| named(file))
+        .filter_map(|file| parse_backup_name(file))
         .map(|(at, _)| at)
         .max())
 }
 
 /// Parses the timestamp and member name from a file name chosen by `backup_once`.
-fn named(file: &Path) -> Option<(u64, &str)> {
+fn parse_backup_name(file: &Path) -> Option<(u64, &str)> {
     // Member names may contain dashes too.
     let mut parts = file.file_stem()?.to_str()?.splitn(3, '-');
     let at = parts.next()?;
@@ -316,8 +323,9 @@ fn files_to_prune(files: &[PathBuf], keep: usize) -> Vec<&PathBuf> {
     let mut members = BTreeSet::new();
     let newest_first = files.iter().rev().enumerate();
     let gone = newest_first.filter(|(n, file)| {
-        let newest_of_its_own = named(file).is_some_and(|(_, member)| members.insert(member));
-        *n >= keep && !newest_of_its_own
+        let is_members_newest =
+            parse_backup_name(file).is_some_and(|(_, member)| members.insert(member));
+        *n >= keep && !is_members_newest
     });
     gone.map(|(_, file)| file).collect()
 }
@@ -333,15 +341,16 @@ fn files_to_prune(files: &[PathBuf], keep: usize) -> Vec<&PathBuf> {
 fn backup_once(
     config: &BackupConfig,
     member: &str,
-    (state, snapshots): (&State, &SnapshotFolder),
+    state: &State,
+    snapshots: &SnapshotFolder,
     now_ms: u64,
 ) -> Result<PathBuf, SnapshotError> {
-    let local = Exported(snapshots.exporting(wmall_runtime::random::bytes()));
+    let local = TempSnapshot(snapshots.exporting(wmall_runtime::random::bytes()));
     snapshots.write(state, &local.0)?;
 
     fs::create_dir_all(&config.dir)?;
     let temporary = config.dir.join(format!("{member}.new"));
-    let written = copy(&local.0, &temporary)
+    let written = copy_and_sync(&local.0, &temporary)
         .map_err(Into::into)
         .and_then(|()| snapshots.check(&temporary));
     // On a full volume, a partial file would take up space that the next attempt needs.
@@ -368,7 +377,7 @@ fn backup_once(
 }
 
 /// Copies a file, and syncs the copy.
-fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
+fn copy_and_sync(from: &Path, to: &Path) -> std::io::Result<()> {
     let mut from = File::open(from)?;
     let mut to = File::create(to)?;
     std::io::copy(&mut from, &mut to)?;
@@ -419,17 +428,17 @@ pub async fn restore(
         .into());
     }
 
-    crate::init::ask_others(config).await?;
-    crate::init::prepare(config)?;
+    crate::init::check_no_conflicting_cluster(config).await?;
+    crate::init::prepare_data_dir(config)?;
 
-    let folder = &config.raw.data_dir;
+    let data_dir = &config.raw.data_dir;
     let snapshots =
-        SnapshotFolder::open(&folder.join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
-    let state = State::open(crate::view::anew(&folder.join("view"))?)?;
+        SnapshotFolder::open(&data_dir.join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
+    let state = State::open(crate::view::create_empty(&data_dir.join("view"))?)?;
     let meta = snapshots.restore(file, &state)?;
 
     let member = |m: &crate::config::MemberEntry| {
-        let incarnation = Born::restored(m.id, life).incarnation;
+        let incarnation = MemberIdentity::restored(m.id, life).incarnation;
         (
             m.id,
             Member {
@@ -450,7 +459,7 @@ pub async fn restore(
 
     // New elections must use terms above that of the snapshot's last entry.
     let mut log = LogStore::open(
-        &folder.join("raft"),
+        &data_dir.join("raft"),
         cluster.0,
         config.id,
         config.raw.name.as_str(),
@@ -467,7 +476,7 @@ pub async fn restore(
             .map_err(|e| RestoreError::Vote(e.to_string()))?;
     }
 
-    crate::init::finish(config, Born::restored(config.id, life))?;
+    crate::init::write_identity_record(config, MemberIdentity::restored(config.id, life))?;
     Ok((summary, life))
 }
 
@@ -482,9 +491,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn newest_backup_is_per_member_and_a_non_directory_is_an_error() {
+    fn newest_backup_is_found_per_member() {
         let folder = tempfile::tempdir().unwrap();
-        let newest = |member| newest_of(folder.path(), member).ok();
+        let newest = |member| newest_backup_ms(folder.path(), member).ok();
         assert_eq!(newest("metadata-1"), Some(None));
 
         for (at, member) in [
@@ -508,17 +517,17 @@ mod tests {
             (Some(Some(9)), Some(None))
         );
         assert_eq!(
-            newest_of(&folder.path().join("gone"), "metadata-1").ok(),
+            newest_backup_ms(&folder.path().join("gone"), "metadata-1").ok(),
             Some(None)
         );
         assert!(
-            newest_of(&folder.path().join("metadata-1.new"), "metadata-1").is_err(),
+            newest_backup_ms(&folder.path().join("metadata-1.new"), "metadata-1").is_err(),
             "a file in its place"
         );
     }
 
     #[test]
-    fn a_backup_leaves_one_file_in_its_folder_and_none_in_that_of_the_snapshots() {
+    fn backup_leaves_no_temporary_files() {
         let folder = tempfile::tempdir().unwrap();
         let state = State::open(Box::new(wmall_kv::MemoryStore::default())).unwrap();
         let snapshots = SnapshotFolder::open(&folder.path().join("snapshots"), [1; 16]).unwrap();
@@ -530,7 +539,7 @@ mod tests {
         };
         let files = |dir: &Path| fs::read_dir(dir).unwrap().count();
 
-        let path = backup_once(&config("backups"), "metadata-1", (&state, &snapshots), 7).unwrap();
+        let path = backup_once(&config("backups"), "metadata-1", &state, &snapshots, 7).unwrap();
         assert!(snapshots.check(&path).is_ok());
         assert_eq!(
             (
@@ -545,7 +554,7 @@ mod tests {
         fs::write(folder.path().join("file"), "x").unwrap();
         fs::create_dir_all(folder.path().join("taken/metadata-1.new")).unwrap();
         for dir in ["file", "taken"] {
-            assert!(backup_once(&config(dir), "metadata-1", (&state, &snapshots), 8).is_err());
+            assert!(backup_once(&config(dir), "metadata-1", &state, &snapshots, 8).is_err());
             assert_eq!(files(snapshots.folder()), 0, "{dir}");
         }
     }
@@ -564,6 +573,9 @@ mod tests {
 
         assert_eq!(files_to_prune(&files, 2), [&files[1]]);
         assert_eq!(files_to_prune(&files, 9), Vec::<&PathBuf>::new());
-        assert_eq!(newest_of(Path::new("/nowhere"), "m-1").unwrap(), None);
+        assert_eq!(
+            newest_backup_ms(Path::new("/nowhere"), "m-1").unwrap(),
+            None
+        );
     }
 }

@@ -14,20 +14,20 @@ use wmall_proto::rpc::KnownCluster;
 use wmall_proto::{Incarnation, NodeName};
 use wmall_transport::Endpoint;
 
-use crate::born::Born;
+use crate::born::MemberIdentity;
 use crate::config::Config;
 use crate::raft::{LogStore, NotAMember, hello_all};
 use crate::types::{Member, Raft};
 
 /// How long each round waits for responses.
-const ROUND: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(150);
+const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_millis(150);
 /// Interval between log messages about members that have not responded.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The next bootstrap step, decided from the other members' responses.
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum BootstrapStep {
     /// All other members have reported their incarnations, so the cluster can be initialised.
     Begin(BTreeMap<NodeName, Incarnation>),
     /// A cluster already exists and this node is a member of it.
@@ -36,59 +36,59 @@ enum Verdict {
     Wait(Vec<NodeName>),
 }
 
-fn judge(
-    born: Born,
+fn next_step(
+    born: MemberIdentity,
     others: &[NodeName],
     answers: Vec<(NodeName, (Incarnation, Option<KnownCluster>))>,
-) -> Result<Verdict, NotAMember> {
-    let mut lives = BTreeMap::new();
+) -> Result<BootstrapStep, NotAMember> {
+    let mut incarnations = BTreeMap::new();
     for (name, (incarnation, known)) in answers {
         if let Some(known) = known {
             let id = born.id;
             let by = name.to_string();
             return match known.members.iter().find(|(member, _)| *member == id) {
-                Some((_, life)) if *life == born.incarnation => Ok(Verdict::Follow),
+                Some((_, life)) if *life == born.incarnation => Ok(BootstrapStep::Follow),
                 Some(_) => Err(NotAMember::Replaced { id, by }),
                 None => Err(NotAMember::Stranger { id, by }),
             };
         }
-        lives.insert(name, incarnation);
+        incarnations.insert(name, incarnation);
     }
 
     let silent: Vec<NodeName> = others
         .iter()
-        .filter(|name| !lives.contains_key(*name))
+        .filter(|name| !incarnations.contains_key(*name))
         .cloned()
         .collect();
     Ok(if silent.is_empty() {
-        Verdict::Begin(lives)
+        BootstrapStep::Begin(incarnations)
     } else {
-        Verdict::Wait(silent)
+        BootstrapStep::Wait(silent)
     })
 }
 
 /// Waits until this node is part of the cluster. Fails if a cluster exists that does not include it.
-pub(crate) async fn begin(
+pub(crate) async fn ensure_cluster(
     config: &Config,
-    born: Born,
+    born: MemberIdentity,
     endpoint: &Endpoint,
     log: &LogStore,
     raft: &Raft,
 ) -> Result<(), NotAMember> {
-    let others = crate::init::other_first_members(config);
+    let others = crate::init::other_initial_members(config);
     let names: Vec<NodeName> = others.iter().map(|(name, _)| name.clone()).collect();
 
-    let mut said = Instant::now();
+    let mut last_logged = Instant::now();
     while log.is_pristine() {
-        let answers = hello_all(endpoint, born, &others, ROUND).await;
-        match judge(born, &names, answers)? {
-            Verdict::Begin(lives) => {
-                initialize(config, born, &lives, raft).await;
+        let answers = hello_all(endpoint, born, &others, ROUND_TIMEOUT).await;
+        match next_step(born, &names, answers)? {
+            BootstrapStep::Begin(incarnations) => {
+                initialize(config, born, &incarnations, raft).await;
                 return Ok(());
             }
-            Verdict::Follow => {}
-            Verdict::Wait(silent) if said.elapsed() >= LOG_INTERVAL => {
-                said = Instant::now();
+            BootstrapStep::Follow => {}
+            BootstrapStep::Wait(silent) if last_logged.elapsed() >= LOG_INTERVAL => {
+                last_logged = Instant::now();
                 let silent: Vec<&str> = silent.iter().map(NodeName::as_str).collect();
                 tracing::info!(
                     name: "the_cluster_begins_once_all_its_first_members_have_answered",
@@ -96,22 +96,25 @@ pub(crate) async fn begin(
                     "waiting for all initial members to respond before bootstrapping the cluster"
                 );
             }
-            Verdict::Wait(_) => {}
+            BootstrapStep::Wait(_) => {}
         }
 
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     Ok(())
 }
 
 async fn initialize(
     config: &Config,
-    born: Born,
-    lives: &BTreeMap<NodeName, Incarnation>,
+    born: MemberIdentity,
+    incarnations: &BTreeMap<NodeName, Incarnation>,
     raft: &Raft,
 ) {
     let member = |m: &crate::config::MemberEntry| {
-        let incarnation = lives.get(&m.name).copied().unwrap_or(born.incarnation);
+        let incarnation = incarnations
+            .get(&m.name)
+            .copied()
+            .unwrap_or(born.incarnation);
         (
             m.id,
             Member {
@@ -140,7 +143,7 @@ mod tests {
 
     #[test]
     fn bootstrap_needs_all_members_and_no_existing_cluster() {
-        let born = Born {
+        let born = MemberIdentity {
             id: 2,
             incarnation: Incarnation([2; 16]),
         };
@@ -164,20 +167,23 @@ mod tests {
             )
         };
         let others = [name(1), name(3)];
-        let judge = |answers| judge(born, &others, answers);
+        let step = |answers| next_step(born, &others, answers);
 
-        assert_eq!(judge(vec![fresh(1)]), Ok(Verdict::Wait(vec![name(3)])));
+        assert_eq!(step(vec![fresh(1)]), Ok(BootstrapStep::Wait(vec![name(3)])));
 
         let lives = BTreeMap::from([
             (name(1), Incarnation([1; 16])),
             (name(3), Incarnation([3; 16])),
         ]);
-        assert_eq!(judge(vec![fresh(1), fresh(3)]), Ok(Verdict::Begin(lives)));
+        assert_eq!(
+            step(vec![fresh(1), fresh(3)]),
+            Ok(BootstrapStep::Begin(lives))
+        );
 
         let by = "metadata-3".to_string();
         assert_eq!(
-            judge(vec![fresh(1), knows(3, &[(1, 1), (2, 2), (3, 3)])]),
-            Ok(Verdict::Follow)
+            step(vec![fresh(1), knows(3, &[(1, 1), (2, 2), (3, 3)])]),
+            Ok(BootstrapStep::Follow)
         );
 
         let replaced = NotAMember::Replaced {
@@ -185,13 +191,13 @@ mod tests {
             by: by.clone(),
         };
         assert_eq!(
-            judge(vec![fresh(1), knows(3, &[(1, 1), (2, 9), (3, 3)])]),
+            step(vec![fresh(1), knows(3, &[(1, 1), (2, 9), (3, 3)])]),
             Err(replaced)
         );
 
         let stranger = NotAMember::Stranger { id: 2, by };
         assert_eq!(
-            judge(vec![fresh(1), knows(3, &[(1, 1), (3, 3)])]),
+            step(vec![fresh(1), knows(3, &[(1, 1), (3, 3)])]),
             Err(stranger)
         );
     }

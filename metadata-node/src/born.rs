@@ -17,7 +17,7 @@ const VERSION: u32 = 2;
 
 /// Identifies the member that a data directory belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Born {
+pub(crate) struct MemberIdentity {
     /// Raft id.
     pub(crate) id: u64,
     /// Incarnation assigned when the data directory was created.
@@ -44,7 +44,7 @@ pub fn is_format_1(data_dir: &Path) -> bool {
     })
 }
 
-impl Born {
+impl MemberIdentity {
     /// Creates an identity with a new random incarnation.
     pub(crate) fn new(id: u64) -> Self {
         Self {
@@ -71,8 +71,8 @@ impl Born {
     }
 
     /// Loads the identity record of a data directory. Returns `None` if the directory has none.
-    pub(crate) fn load(folder: &Path) -> io::Result<Option<Self>> {
-        let bytes = match fs::read(folder.join(FILE)) {
+    pub(crate) fn load(data_dir: &Path) -> io::Result<Option<Self>> {
+        let bytes = match fs::read(data_dir.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => read?,
         };
@@ -93,7 +93,7 @@ impl Born {
     }
 
     /// Writes the record durably.
-    pub(crate) fn save(&self, folder: &Path) -> io::Result<()> {
+    pub(crate) fn save(&self, data_dir: &Path) -> io::Result<()> {
         let Self { id, incarnation } = *self;
         let record = Record {
             version: VERSION,
@@ -103,7 +103,7 @@ impl Born {
         };
         let mut text = serde_json::to_vec(&record)?;
         text.push(b'\n');
-        write_durably(folder, FILE, &text, 0o644)
+        write_durably(data_dir, FILE, &text, 0o644)
     }
 }
 
@@ -112,22 +112,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_read_as_it_was_written_and_another_version_is_refused() {
+    fn record_round_trips_and_rejects_other_versions() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(Born::load(folder.path()).unwrap(), None);
+        assert_eq!(MemberIdentity::load(folder.path()).unwrap(), None);
 
-        let born = Born::new(7);
+        let born = MemberIdentity::new(7);
         born.save(folder.path()).unwrap();
-        assert_eq!(Born::load(folder.path()).unwrap(), Some(born));
+        assert_eq!(MemberIdentity::load(folder.path()).unwrap(), Some(born));
 
         let path = folder.path().join(FILE);
         let text = fs::read_to_string(&path)
             .unwrap()
             .replace("\"version\":2", "\"version\":1");
         fs::write(&path, text).unwrap();
-        assert!(Born::load(folder.path()).is_err());
+        assert!(MemberIdentity::load(folder.path()).is_err());
 
-        let of = |id, life: u8| Born::restored(id, Incarnation([life; 16])).incarnation;
+        let of = |id, life: u8| MemberIdentity::restored(id, Incarnation([life; 16])).incarnation;
         assert_eq!(of(1, 7), of(1, 7));
         assert!(of(1, 7) != of(2, 7) && of(1, 7) != of(1, 8));
     }

@@ -20,7 +20,7 @@ use crate::raft::SnapshotFolder;
 /// Timeout for downloading a snapshot.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Delay between attempts.
-const PAUSE: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Downloads snapshots from the leader until one that covers log index `purged` is stored locally.
 pub(crate) async fn fetch_snapshot(
@@ -60,7 +60,7 @@ pub(crate) async fn fetch_snapshot(
             error,
             "cannot fetch a snapshot; retrying"
         );
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -94,7 +94,7 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
         }
         Ok::<_, RpcError>(())
     };
-    let late = |_| {
+    let timed_out = |_| {
         RpcError::new(
             ErrorCode::Timeout,
             "timed out while downloading the snapshot",
@@ -102,7 +102,7 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
     };
     progress::timeout(DOWNLOAD_TIMEOUT, receiving)
         .await
-        .map_err(late)??;
+        .map_err(timed_out)??;
 
     if received != length {
         let reason = format!("the snapshot download ended after {received} of {length} bytes");

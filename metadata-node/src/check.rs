@@ -6,7 +6,7 @@ use wmall_runtime::listeners;
 use wmall_runtime::tls::Tls;
 use wmall_transport::{Identity, Issuer};
 
-use crate::born::Born;
+use crate::born::MemberIdentity;
 use crate::config::Config;
 use crate::run_error::RunError;
 
@@ -40,12 +40,12 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
             .transpose()?;
     }
 
-    Ok(load_born(config)?.is_some())
+    Ok(load_member_identity(config)?.is_some())
 }
 
 /// Loads the identity record of the data directory, which must belong to the configured member.
-pub(crate) fn load_born(config: &Config) -> Result<Option<Born>, RunError> {
-    match Born::load(&config.raw.data_dir)? {
+pub(crate) fn load_member_identity(config: &Config) -> Result<Option<MemberIdentity>, RunError> {
+    match MemberIdentity::load(&config.raw.data_dir)? {
         Some(born) if born.id != config.id => Err(RunError::WrongMember {
             found: born.id,
             expected: config.id,

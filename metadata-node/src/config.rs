@@ -266,7 +266,7 @@ impl Config {
         raw.ops.iter_mut().for_each(|ops| ops.beside(path));
         raw.dashboard
             .iter_mut()
-            .for_each(|dashboard| dashboard.beside(path));
+            .for_each(|dashboard| dashboard.resolve_paths(path));
 
         raw.validate().map_err(|why| ConfigError::Invalid {
             path: path.display().to_string(),
@@ -372,10 +372,10 @@ impl RawConfig {
             .advertise
             .clone()
             .unwrap_or_else(|| own.address.clone());
-        check_dialled("advertise", &address)?;
+        check_dialable("advertise", &address)?;
         let seeds = self.seeds.iter().map(|seed| &seed.address);
         for other in self.members.iter().map(|m| &m.address).chain(seeds) {
-            check_dialled("members", other)?;
+            check_dialable("members", other)?;
         }
 
         if self.join_listen == Some(self.listen) {
@@ -392,7 +392,7 @@ impl RawConfig {
             })
         });
         if let Some(join) = &join_address {
-            check_dialled("join_advertise", join)?;
+            check_dialable("join_advertise", join)?;
         }
 
         Ok(Config {
@@ -414,7 +414,7 @@ impl RawConfig {
 }
 
 /// Rejects an address that other nodes cannot connect to. `key` names the setting in the error.
-fn check_dialled(key: &str, address: &Address) -> Result<(), String> {
+fn check_dialable(key: &str, address: &Address) -> Result<(), String> {
     if address.can_be_dialled() {
         return Ok(());
     }

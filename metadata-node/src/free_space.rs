@@ -21,9 +21,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sets up the ballast file in the data directory, or releases it if the volume is full. Call this before
 /// opening anything else in the directory.
-pub(crate) fn ballast(folder: &Path, config: &VolumeConfig) -> Ballast {
+pub(crate) fn ballast(data_dir: &Path, config: &VolumeConfig) -> Ballast {
     Ballast::new(
-        folder.to_path_buf(),
+        data_dir.to_path_buf(),
         config.ballast_bytes,
         config.ballast_bytes / 2,
     )
@@ -40,12 +40,12 @@ pub(crate) async fn watch_data(
     loop {
         let folder = folder.clone();
         let ballast = ballast.clone();
-        let looking = move || {
+        let measure = move || {
             if !ballast.relieve() {
                 ballast.restore();
             }
 
-            let room = room(&folder, &folder.join("snapshots"), config.reserve_bytes)?;
+            let room = measure_volume(&folder, &folder.join("snapshots"), config.reserve_bytes)?;
             // The ballast file can be released, so it counts as free space.
             Some(VolumeRoom {
                 free_bytes: room.free_bytes.saturating_add(held_in(&folder)),
@@ -53,8 +53,8 @@ pub(crate) async fn watch_data(
             })
         };
 
-        let data = wmall_tasks::blocking(looking).await.unwrap_or_default();
-        volumes.measure(|own| own.data = data);
+        let data = wmall_tasks::blocking(measure).await.unwrap_or_default();
+        volumes.update_own(|own| own.data = data);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -63,16 +63,16 @@ pub(crate) async fn watch_data(
 pub(crate) async fn watch_backups(config: BackupConfig, volumes: Arc<Volumes>) {
     loop {
         let config = config.clone();
-        let looking = move || room(&config.dir, &config.dir, config.reserve_bytes);
-        let backup = wmall_tasks::blocking(looking).await.unwrap_or_default();
-        volumes.measure(|own| own.backup = backup);
+        let measure = move || measure_volume(&config.dir, &config.dir, config.reserve_bytes);
+        let backup = wmall_tasks::blocking(measure).await.unwrap_or_default();
+        volumes.update_own(|own| own.backup = backup);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Returns the free space on the volume of `folder` and the minimum it should have. The minimum includes the
 /// size of the newest snapshot, because the next one is written before the old one is deleted.
-fn room(folder: &Path, snapshots: &Path, reserve_bytes: u64) -> Option<VolumeRoom> {
+fn measure_volume(folder: &Path, snapshots: &Path, reserve_bytes: u64) -> Option<VolumeRoom> {
     let free_bytes = volume::free_bytes(folder).ok()?;
     let newest = snapshot_files(snapshots)
         .ok()
@@ -92,17 +92,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_snapshot_counts_to_what_is_to_stay_free() {
+    fn reserve_includes_next_snapshot() {
         let folder = tempfile::tempdir().unwrap();
         let snapshots = folder.path().join("snapshots");
-        let bound = || room(folder.path(), &snapshots, 1000).unwrap().bound_bytes;
+        let bound = || {
+            measure_volume(folder.path(), &snapshots, 1000)
+                .unwrap()
+                .bound_bytes
+        };
         assert_eq!(bound(), 1000);
 
         std::fs::create_dir(&snapshots).unwrap();
         std::fs::write(snapshots.join("1.snap"), [0; 70]).unwrap();
         std::fs::write(snapshots.join("2.snap"), [0; 50]).unwrap();
         assert_eq!(bound(), 1050);
-        assert!(room(folder.path(), &snapshots, 0).unwrap().free_bytes > 0);
-        assert_eq!(room(&folder.path().join("gone"), &snapshots, 0), None);
+        assert!(
+            measure_volume(folder.path(), &snapshots, 0)
+                .unwrap()
+                .free_bytes
+                > 0
+        );
+        assert_eq!(
+            measure_volume(&folder.path().join("gone"), &snapshots, 0),
+            None
+        );
     }
 }

@@ -10,12 +10,12 @@ use std::time::Duration;
 use wmall_proto::NodeName;
 use wmall_transport::{BindError, Endpoint, Identity, IdentityError, Target};
 
-use crate::born::Born;
+use crate::born::MemberIdentity;
 use crate::config::Config;
 use crate::raft::hello_all;
 
 /// Timeout for asking the other members whether they already belong to a cluster.
-const ASKING: Duration = Duration::from_secs(2);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An error from initialising a data directory.
 #[derive(Debug, thiserror::Error)]
@@ -68,19 +68,19 @@ impl InitError {
 /// Fails if another member already belongs to a cluster, unless this node is configured to join it under an
 /// unused id.
 pub async fn init(config: &Config) -> Result<(), InitError> {
-    ask_others(config).await?;
+    check_no_conflicting_cluster(config).await?;
     found(config)
 }
 
 /// Initialises the data directory of an initial member of a brand-new cluster, without querying the other
 /// members.
 pub fn found(config: &Config) -> Result<(), InitError> {
-    prepare(config)?;
-    finish(config, Born::new(config.id))
+    prepare_data_dir(config)?;
+    write_identity_record(config, MemberIdentity::new(config.id))
 }
 
 /// Returns the cluster's initial members other than this node.
-pub(crate) fn other_first_members(config: &Config) -> Vec<(NodeName, Target)> {
+pub(crate) fn other_initial_members(config: &Config) -> Vec<(NodeName, Target)> {
     let members = config.raw.members.iter().filter(|m| m.id != config.id);
     members
         .map(|m| (m.name.clone(), Target::metadata(&m.name, &m.address)))
@@ -88,8 +88,8 @@ pub(crate) fn other_first_members(config: &Config) -> Vec<(NodeName, Target)> {
 }
 
 /// Returns the other metadata nodes in the configuration, both members and seeds.
-pub(crate) fn others(config: &Config) -> Vec<(NodeName, Target)> {
-    let mut others = other_first_members(config);
+pub(crate) fn other_metadata_nodes(config: &Config) -> Vec<(NodeName, Target)> {
+    let mut others = other_initial_members(config);
     for seed in config
         .raw
         .seeds
@@ -108,14 +108,20 @@ pub(crate) fn others(config: &Config) -> Vec<(NodeName, Target)> {
 
 /// Fails if another configured metadata node already belongs to a cluster, unless this node is configured to
 /// join it under an unused id.
-pub(crate) async fn ask_others(config: &Config) -> Result<(), InitError> {
-    let others = others(config);
+pub(crate) async fn check_no_conflicting_cluster(config: &Config) -> Result<(), InitError> {
+    let others = other_metadata_nodes(config);
     if others.is_empty() {
         return Ok(());
     }
 
     let endpoint = Endpoint::client(&Identity::load(&config.raw.identity_dir)?)?;
-    let answers = hello_all(&endpoint, Born::new(config.id), &others, ASKING).await;
+    let answers = hello_all(
+        &endpoint,
+        MemberIdentity::new(config.id),
+        &others,
+        HELLO_TIMEOUT,
+    )
+    .await;
     endpoint.close().await;
 
     for (name, (_, known)) in answers {
@@ -134,25 +140,28 @@ pub(crate) async fn ask_others(config: &Config) -> Result<(), InitError> {
 }
 
 /// Creates the data directory if needed and checks that it is empty.
-pub(crate) fn prepare(config: &Config) -> Result<(), InitError> {
-    let folder = &config.raw.data_dir;
+pub(crate) fn prepare_data_dir(config: &Config) -> Result<(), InitError> {
+    let data_dir = &config.raw.data_dir;
     let failed = |source| InitError::Io {
-        path: folder.display().to_string(),
+        path: data_dir.display().to_string(),
         source,
     };
 
-    fs::create_dir_all(folder).map_err(failed)?;
-    if fs::read_dir(folder).map_err(failed)?.next().is_some() {
-        return Err(InitError::NotEmpty(folder.display().to_string()));
+    fs::create_dir_all(data_dir).map_err(failed)?;
+    if fs::read_dir(data_dir).map_err(failed)?.next().is_some() {
+        return Err(InitError::NotEmpty(data_dir.display().to_string()));
     }
     Ok(())
 }
 
 /// Writes the identity record. This is the last step of initialisation, and a node does not start without it.
-pub(crate) fn finish(config: &Config, born: Born) -> Result<(), InitError> {
-    let folder = &config.raw.data_dir;
-    born.save(folder).map_err(|source| InitError::Io {
-        path: folder.display().to_string(),
+pub(crate) fn write_identity_record(
+    config: &Config,
+    born: MemberIdentity,
+) -> Result<(), InitError> {
+    let data_dir = &config.raw.data_dir;
+    born.save(data_dir).map_err(|source| InitError::Io {
+        path: data_dir.display().to_string(),
         source,
     })
 }

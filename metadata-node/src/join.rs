@@ -86,7 +86,7 @@ impl Enrollment {
         let leader = leader(&self.raft)?;
         let target = target(&leader)?;
 
-        let call = self.peers.address(&leader, RaftRequest::Join(request));
+        let call = self.peers.wrap_request(&leader, RaftRequest::Join(request));
         let call = MetadataRequest::Raft(call).into();
         Some(self.endpoint.call(&target, &call, FORWARD_TIMEOUT).await)
     }
@@ -100,19 +100,20 @@ impl Enrollment {
 
         // Check the token before proposing, so that an unauthenticated peer cannot grow the Raft log.
         let key = ChunkId::of(&wmall_transport::requested_key(&csr)?).0;
-        let asker = (name.clone(), key);
-        let good = |t: &TokenRecord| {
-            t.expires_ms > self.clock.now_ms() && t.used.as_ref().is_none_or(|used| *used == asker)
+        let requester = (name.clone(), key);
+        let is_valid = |t: &TokenRecord| {
+            t.expires_ms > self.clock.now_ms()
+                && t.used.as_ref().is_none_or(|used| *used == requester)
         };
         let token = self.state.token(&id);
         if let Some((by, _)) = token
             .as_ref()
             .and_then(|t| t.used.as_ref())
-            .filter(|used| **used != asker)
+            .filter(|used| **used != requester)
         {
             return Err(bad_token(format!("the token was already used by {by}")));
         }
-        let Some(token) = token.filter(good) else {
+        let Some(token) = token.filter(is_valid) else {
             return Err(bad_token("the token is unknown or has expired".into()));
         };
 

@@ -19,9 +19,9 @@ use crate::raft::{Peers, wait_for_learner};
 use crate::types::{Member, Raft, target};
 
 /// How long a membership change may make no progress. A new member that is catching up makes progress.
-const CATCH_UP: Duration = Duration::from_secs(90);
+const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 /// Delay between attempts while another change is in progress or the node is unreachable.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Maximum number of members in steady state. One more is allowed, so that a member can be replaced.
 const MAX_MEMBERS: usize = 5;
 
@@ -40,7 +40,7 @@ impl Members {
     pub(crate) async fn change(&self, command: MemberCommand) -> Result<Response, RpcError> {
         // Retries need their own deadline, because replication to other members keeps postponing
         // the progress timeout below.
-        let retry_until = std::time::Instant::now() + 2 * CATCH_UP;
+        let retry_until = std::time::Instant::now() + 2 * STALL_TIMEOUT;
         let changing = async {
             loop {
                 let changed = match &command {
@@ -69,29 +69,32 @@ impl Members {
                                 ErrorCode::Busy | ErrorCode::Unreachable | ErrorCode::Timeout
                             ) =>
                     {
-                        tokio::time::sleep(PAUSE).await;
+                        tokio::time::sleep(RETRY_DELAY).await;
                     }
                     changed => return changed,
                 }
             }
         };
 
-        let late = |_| {
+        let timed_out = |_| {
             RpcError::new(
                 ErrorCode::Timeout,
-                format!("the membership change made no progress for {CATCH_UP:?}"),
+                format!("the membership change made no progress for {STALL_TIMEOUT:?}"),
             )
             .hint(
                 "check that the new member is running, reachable and configured with `join = true`, \
                      then retry",
             )
         };
-        progress::timeout(CATCH_UP, self.peers.replication.share(Box::pin(changing)))
-            .await
-            .map_err(late)?
+        progress::timeout(
+            STALL_TIMEOUT,
+            self.peers.replication.share(Box::pin(changing)),
+        )
+        .await
+        .map_err(timed_out)?
     }
 
-    fn present(&self) -> Vec<(u64, Member)> {
+    fn current_members(&self) -> Vec<(u64, Member)> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
         metrics
@@ -102,8 +105,8 @@ impl Members {
     }
 
     /// Returns the members' names and addresses from this node's copy of the membership.
-    pub(crate) fn agreed(&self) -> Vec<MetadataAddress> {
-        self.present()
+    pub(crate) fn addresses(&self) -> Vec<MetadataAddress> {
+        self.current_members()
             .iter()
             .filter_map(|(_, member)| member.known_at())
             .collect()
@@ -111,13 +114,13 @@ impl Members {
 
     /// Returns whether the membership already lists this member at this address.
     pub(crate) fn is_known(&self, member: &MetadataAddress) -> bool {
-        self.agreed().contains(member)
+        self.addresses().contains(member)
     }
 
     /// Rejects an address that belongs to another member, since that is probably an operator's mistake.
     /// Members that report their own new address skip this check, because they may have swapped addresses.
-    pub(crate) fn check_free(&self, to: &MetadataAddress) -> Result<(), RpcError> {
-        let present = self.present();
+    pub(crate) fn check_address_is_free(&self, to: &MetadataAddress) -> Result<(), RpcError> {
+        let present = self.current_members();
         let twin = present
             .iter()
             .find(|(_, m)| m.address == to.address && m.name != to.name.as_str());
@@ -129,7 +132,7 @@ impl Members {
 
     /// Adds a node under its current incarnation: first as a learner, then as a voter once it has caught up.
     async fn add(&self, id: u64, mut member: Member) -> Result<Response, RpcError> {
-        let present = self.present();
+        let present = self.current_members();
         let same_place = |m: &Member| m.name == member.name && m.address == member.address;
         if let Some((_, same)) = present.iter().find(|(i, m)| *i == id && !same_place(m)) {
             let reason = format!(
@@ -170,7 +173,9 @@ impl Members {
                 let target = target(&member)
                     .ok_or_else(|| RpcError::internal("the member's name is invalid"))?;
                 let level = self.state.feature_level();
-                self.peers.greet(&target, level, HELLO_TIMEOUT).await?
+                self.peers
+                    .check_new_member(&target, level, HELLO_TIMEOUT)
+                    .await?
             }
         };
 
@@ -181,7 +186,7 @@ impl Members {
                 .raft
                 .add_learner(id, member, false)
                 .await
-                .map_err(|e| refused(&e))?
+                .map_err(|e| to_rpc_error(&e))?
                 .log_id;
             let _ = self
                 .raft
@@ -195,13 +200,13 @@ impl Members {
         self.raft
             .change_membership(change, false)
             .await
-            .map_err(|e| refused(&e))?;
+            .map_err(|e| to_rpc_error(&e))?;
         Ok(Response::Done)
     }
 
     /// Changes a member's address. The member keeps its id and incarnation.
     async fn set_address(&self, to: &MetadataAddress) -> Result<Response, RpcError> {
-        let present = self.present();
+        let present = self.current_members();
         let missing = || {
             RpcError::not_found(format!("member {}", to.name))
                 .hint("`wmall meta member ls` lists the members")
@@ -222,12 +227,12 @@ impl Members {
         self.raft
             .change_membership(change, true)
             .await
-            .map_err(|e| refused(&e))?;
+            .map_err(|e| to_rpc_error(&e))?;
         Ok(Response::Done)
     }
 
     async fn remove(&self, id: u64) -> Result<Response, RpcError> {
-        let present = self.present();
+        let present = self.current_members();
         if !present.iter().any(|(i, _)| *i == id) {
             return Err(RpcError::not_found(format!("member with id {id}"))
                 .hint("`wmall meta member ls` lists the members"));
@@ -259,12 +264,12 @@ impl Members {
         self.raft
             .change_membership(change, false)
             .await
-            .map_err(|e| refused(&e))?;
+            .map_err(|e| to_rpc_error(&e))?;
         Ok(Response::Done)
     }
 }
 
-fn refused(error: &RaftError<u64, ClientWriteError<u64, Member>>) -> RpcError {
+fn to_rpc_error(error: &RaftError<u64, ClientWriteError<u64, Member>>) -> RpcError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             not_leader(forward.leader_node.as_ref())

@@ -60,7 +60,7 @@ pub(crate) struct ClusterMetrics {
     alarm: Gauge,
 }
 
-fn show_thresholds(metrics: &Metrics) -> Result<(), MetricsError> {
+fn register_thresholds(metrics: &Metrics) -> Result<(), MetricsError> {
     metrics.ratios(
         "wmall_completeness_threshold",
         "Completeness ratio at which each capacity level begins.",
@@ -78,7 +78,7 @@ impl ClusterMetrics {
     /// Registers all metrics with a value of zero.
     pub(crate) fn new() -> Result<Self, MetricsError> {
         let metrics = Metrics::default();
-        show_thresholds(&metrics)?;
+        register_thresholds(&metrics)?;
         Ok(Self {
             chunks: metrics.gauges(
                 "wmall_chunks",
@@ -179,14 +179,14 @@ impl ClusterMetrics {
         })
     }
 
-    /// Returns the registry, with the values from the last [`Self::show`].
+    /// Returns the registry, with the values from the last [`Self::update`].
     pub(crate) fn metrics(&self) -> &Metrics {
         &self.metrics
     }
 
     /// Updates the metrics from the cluster status and the chunk counts by pool and margin.
-    pub(crate) fn show(&self, status: &ClusterStatus, margins: &Margins) {
-        self.show_parts(status, margins);
+    pub(crate) fn update(&self, status: &ClusterStatus, margins: &Margins) {
+        self.update_dynamic_series(status, margins);
         set(&self.level, status.feature_level.into());
 
         for grade in Grade::ALL {
@@ -259,7 +259,7 @@ impl ClusterMetrics {
 
     /// Updates the metrics for health findings and mutes. Chain findings have series only if this member
     /// polls the chain's validators.
-    pub(crate) fn show_health(&self, survey: &Survey, of_chain: Option<&[Finding]>) {
+    pub(crate) fn update_health(&self, survey: &Survey, chain_findings: Option<&[Finding]>) {
         let Survey { status, upkeep, .. } = survey;
         self.mirrors.reset();
         for mirror in &upkeep.mirrors {
@@ -268,7 +268,7 @@ impl ClusterMetrics {
                 .set(upkeep.lag_ms(mirror) as f64 / 1e3);
         }
 
-        let found = survey.findings(of_chain.unwrap_or_default());
+        let found = survey.findings(chain_findings.unwrap_or_default());
         self.causes.reset();
         // The metric exists even while no finding has a cause.
         self.causes.with_label_values(&[""; 3]).set(0);
@@ -279,7 +279,7 @@ impl ClusterMetrics {
             }
         }
 
-        let of_gateways = GATEWAY_CHECKS
+        let other_store_checks = GATEWAY_CHECKS
             .iter()
             .map(|check| (check.code, Severity::Warning))
             .chain([(ACCESS_HELD, Severity::Error)])
@@ -291,13 +291,13 @@ impl ClusterMetrics {
             .chain(CHAIN_NETWORK.codes.map(|code| (code, Severity::Warning)))
             .chain(wmall_client_light::BACKLOG_CODES.map(|code| (code, Severity::Warning)))
             .chain([(wmall_client_light::BACKING_UNREACHABLE, Severity::Warning)])
-            .filter(|_| of_chain.is_some());
+            .filter(|_| chain_findings.is_some());
 
         for (code, severity) in TABLE
             .iter()
             .chain([&TOO_FEW_NODES])
             .map(|p| (p.code, p.severity))
-            .chain(of_gateways)
+            .chain(other_store_checks)
             .chain(chain)
         {
             let is_broken = found.iter().any(|finding| finding.code == code);
@@ -316,7 +316,7 @@ impl ClusterMetrics {
 
     /// Updates the per-disk, per-clock, per-pool and forecast series, whose subjects can appear and
     /// disappear.
-    fn show_parts(&self, status: &ClusterStatus, margins: &Margins) {
+    fn update_dynamic_series(&self, status: &ClusterStatus, margins: &Margins) {
         self.disks.reset();
         for node in &status.nodes {
             for disk in &node.disks {

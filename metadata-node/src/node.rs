@@ -17,13 +17,13 @@ use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 use wmall_state::State;
 use wmall_transport::{Endpoint, Identity, Issuer, JoinServer, RenewBy, Renewal, Target};
 
-use crate::check::{check_identity, load_born};
+use crate::check::{check_identity, load_member_identity};
 use crate::config::Config;
-use crate::init::others;
+use crate::init::other_metadata_nodes;
 use crate::join::Lifetimes;
 use crate::leader::challenge_outcomes;
 use crate::ops::ROLE;
-use crate::parts::{Parts, Storage};
+use crate::parts::{NodeComponents, Storage};
 use crate::raft::position::to_raft;
 use crate::raft::{LogStore, NotAMember, SnapshotFolder};
 use crate::run_error::RunError;
@@ -41,13 +41,13 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
 
 async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let open_files = wmall_runtime::files::raise_limit();
-    let folder = config.raw.data_dir.clone();
-    let no_member = || RunError::NotInitialised(folder.display().to_string());
-    let born = load_born(&config)?.ok_or_else(no_member)?;
-    let _lock = FolderLock::acquire(&folder)?;
+    let data_dir = config.raw.data_dir.clone();
+    let not_initialised = || RunError::NotInitialised(data_dir.display().to_string());
+    let born = load_member_identity(&config)?.ok_or_else(not_initialised)?;
+    let _lock = FolderLock::acquire(&data_dir)?;
 
     // Handle the ballast file first: on a full volume, nothing else can be opened until it is released.
-    let ballast = free_space::ballast(&folder, &config.raw.volume);
+    let ballast = free_space::ballast(&data_dir, &config.raw.volume);
 
     let lifetimes = Lifetimes {
         node: Duration::from_millis(config.raw.node_certificate_ms),
@@ -63,7 +63,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
     // Also try the configured addresses: if all members have moved, those in the Raft log are stale.
-    let configured: Vec<Target> = others(&config)
+    let configured: Vec<Target> = other_metadata_nodes(&config)
         .into_iter()
         .map(|(_, target)| target)
         .collect();
@@ -80,15 +80,15 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         return Ok(());
     };
     let Storage { log, state, .. } = storage.clone();
-    check_level(&config, &state)?;
+    check_feature_level(&config, &state)?;
 
     let pristine = log.is_pristine();
     let own = (cluster, endpoint.clone());
-    let parts = Parts::start(&config, born, own, storage, (issuer, lifetimes)).await?;
+    let parts = NodeComponents::start(&config, born, own, storage, issuer, lifetimes).await?;
 
     let metrics = Metrics::of_process(ROLE)?;
-    let mut tasks = parts.tasks(ballast, challenge_outcomes(&metrics)?);
-    tasks.extend(start_tasks(&parts, &endpoint, (renewal, join_port)));
+    let mut tasks = parts.spawn_tasks(ballast, challenge_outcomes(&metrics)?);
+    tasks.extend(start_tasks(&parts, &endpoint, renewal, join_port));
     wmall_runtime::files::show_limit(&metrics, open_files)?;
 
     let service = Arc::new(parts.service(&endpoint, metrics)?);
@@ -113,24 +113,24 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     // Report readiness to the supervisor once a leader is known, or the wait times out.
     let raft = parts.raft.clone();
     wmall_tasks::spawn(async move {
-        let led = |metrics: &RaftMetrics<u64, Member>| metrics.current_leader.is_some();
+        let has_leader = |metrics: &RaftMetrics<u64, Member>| metrics.current_leader.is_some();
         let _ = raft
             .wait(Some(supervisor::STARTS_WITHIN))
-            .metrics(led, "a leader")
+            .metrics(has_leader, "a leader")
             .await;
         supervisor::ready();
     });
 
-    let beginning = async {
+    let bootstrap_and_watch = async {
         if pristine && !config.raw.join {
-            bootstrap::begin(&config, born, &endpoint, &log, &parts.raft).await?;
+            bootstrap::ensure_cluster(&config, born, &endpoint, &log, &parts.raft).await?;
         }
         Err(parts.peers.stopped().await)
     };
     let outcome = tokio::select! {
         () = endpoint.serve(service) => Ok(()),
-        stopped = beginning => stopped.map_err(RunError::NotAMember),
-        outgrown = poll_until_some(|| check_level(&config, &state).err()) => Err(outgrown),
+        stopped = bootstrap_and_watch => stopped.map_err(RunError::NotAMember),
+        unsupported_level = poll_until_some(|| check_feature_level(&config, &state).err()) => Err(unsupported_level),
         () = shutdown.requested() => Ok(()),
         failed = storage_failed(&state, &parts.raft) => Err(failed),
     };
@@ -144,16 +144,17 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 
 /// Starts the watchdog feeder, certificate renewal and, if configured, the join server.
 fn start_tasks(
-    parts: &Parts,
+    parts: &NodeComponents,
     endpoint: &Endpoint,
-    (renewal, join_port): (Renewal, Option<Arc<JoinServer>>),
+    renewal: Renewal,
+    join_port: Option<Arc<JoinServer>>,
 ) -> Vec<JoinHandle<()>> {
-    let shown = join_port.clone();
+    let port_to_renew = join_port.clone();
     let mut tasks = vec![wmall_tasks::spawn(feed_watchdog(parts.raft.clone()))];
     tasks.push(wmall_tasks::spawn(renewal.run(
         endpoint.clone(),
         move |identity| {
-            if let Some(Err(error)) = shown.as_ref().map(|port| port.renew(identity)) {
+            if let Some(Err(error)) = port_to_renew.as_ref().map(|port| port.renew(identity)) {
                 tracing::error!(
                     name: "the_join_port_can_t_show_the_new_certificate",
                     %error,
@@ -182,30 +183,36 @@ async fn open_storage(
     cluster: ClusterId,
     shutdown: &Shutdown,
 ) -> Result<Option<Storage>, RunError> {
-    let folder = &config.raw.data_dir;
+    let data_dir = &config.raw.data_dir;
     let log = LogStore::open(
-        &folder.join("raft"),
+        &data_dir.join("raft"),
         cluster.0,
         config.id,
         config.raw.name.as_str(),
     )?;
-    let snapshots = Arc::new(SnapshotFolder::open(&folder.join("snapshots"), cluster.0)?);
+    let snapshots = Arc::new(SnapshotFolder::open(
+        &data_dir.join("snapshots"),
+        cluster.0,
+    )?);
     let mut log = log.purge_behind(snapshots.published());
 
-    let state = match view::open(folder, &log, &snapshots) {
+    let state = match view::open(data_dir, &log, &snapshots) {
         // With no other members configured there is nowhere to fetch from, and the node must be added again.
-        Err(ViewError::Gap { purged }) if !others(config).is_empty() => {
+        Err(ViewError::Gap { purged }) if !other_metadata_nodes(config).is_empty() => {
             let address = |(name, target): (_, Target)| MetadataAddress {
                 name,
                 address: target.address,
             };
-            let others: Vec<_> = others(config).into_iter().map(address).collect();
+            let others: Vec<_> = other_metadata_nodes(config)
+                .into_iter()
+                .map(address)
+                .collect();
             let fetching = catch_up::fetch_snapshot(endpoint, &others, purged, &snapshots);
             if shutdown.or(fetching).await.is_none() {
                 return Ok(None);
             }
 
-            let state = view::open(folder, &log, &snapshots)?;
+            let state = view::open(data_dir, &log, &snapshots)?;
             // If the snapshot is ahead of the log, make the log continue after it.
             if let Some(applied) = state
                 .applied()
@@ -270,7 +277,7 @@ async fn feed_watchdog(raft: Raft) {
 
 /// Fails if this release does not support the cluster's feature level, as happens when a node is downgraded
 /// after the level was raised. Such a node cannot read everything that the others write.
-fn check_level(config: &Config, state: &State) -> Result<(), RunError> {
+fn check_feature_level(config: &Config, state: &State) -> Result<(), RunError> {
     state
         .check_release(&config.raw.name)
         .map_err(RunError::OtherRelease)
@@ -289,11 +296,11 @@ async fn storage_failed(state: &State, raft: &Raft) -> RunError {
     }
 }
 
-/// Calls `look` every 500 ms until it returns a value.
-async fn poll_until_some<T>(look: impl Fn() -> Option<T>) -> T {
+/// Calls `check` every 500 ms until it returns a value.
+async fn poll_until_some<T>(check: impl Fn() -> Option<T>) -> T {
     const POLL_INTERVAL: Duration = Duration::from_millis(500);
     loop {
-        if let Some(seen) = look() {
+        if let Some(seen) = check() {
             return seen;
         }
         tokio::time::sleep(POLL_INTERVAL).await;

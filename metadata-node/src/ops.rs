@@ -36,7 +36,7 @@ pub(crate) struct MetadataOps {
     proposer: Proposer,
     cluster: ClusterMetrics,
     backups: Arc<BackupWatch>,
-    read_back: Gauge,
+    backup_verified_age: Gauge,
     /// Source of the chain's health findings, if the dashboard is configured with a chain.
     dashboard: Option<Arc<Dashboard>>,
 }
@@ -67,7 +67,7 @@ impl MetadataOps {
             cluster: ClusterMetrics::new()?,
             backups,
             dashboard,
-            read_back: metrics.ratio(
+            backup_verified_age: metrics.ratio(
                 "wmall_backup_read_back_seconds",
                 "Seconds since a backup of this member last passed verification; infinite if none has.",
             )?,
@@ -144,8 +144,8 @@ impl Ops for MetadataOps {
         self.server
             .show(Some(certificate), self.endpoint.buffer_bytes(), queues);
 
-        let since = self.backups.since_good();
-        self.read_back
+        let since = self.backups.since_last_verified();
+        self.backup_verified_age
             .set(since.map_or(f64::INFINITY, |since| since.as_secs_f64()));
 
         if !leads {
@@ -154,15 +154,16 @@ impl Ops for MetadataOps {
 
         // The error can be ignored here: an unreadable state database stops the process.
         let (status, margins) = self.status.with_margins(Instant::now()).ok()?;
-        self.cluster.show(&status, &margins);
+        self.cluster.update(&status, &margins);
 
-        let of_chain = self
+        let chain_findings = self
             .dashboard
             .as_ref()
             .and_then(|dashboard| dashboard.chain_findings());
         let survey = self.insight.survey(status, &margins).ok()?;
-        self.cluster.show_health(&survey, of_chain.as_deref());
-        self.cluster.insight.show(
+        self.cluster
+            .update_health(&survey, chain_findings.as_deref());
+        self.cluster.insight.update(
             &survey,
             &self.insight.usage(wmall_proto::Role::Metadata).ok()?,
         );

@@ -15,9 +15,9 @@ use crate::config::Config;
 use crate::members::Members;
 
 /// Delay between checks and between attempts.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for one attempt.
-const TRY: Duration = Duration::from_secs(15);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs until the Raft membership has this member's configured address. A node that is not a member yet waits
 /// until it is added.
@@ -33,10 +33,10 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
 
     let mut is_compared = false;
     loop {
-        let agreed = members.agreed();
+        let agreed = members.addresses();
         // A new member's log contains no membership yet.
         if !is_compared && agreed.iter().any(|member| member.name == own.name) {
-            compare(&config, &agreed);
+            warn_if_config_differs(&config, &agreed);
             is_compared = true;
         }
 
@@ -57,11 +57,11 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
             }
 
             let command = MemberCommand::SetAddress(own.clone());
-            let told = match leads {
+            let result = match leads {
                 true => members.change(command).await,
                 false => forward_change(&endpoint, &agreed, command).await,
             };
-            match told {
+            match result {
                 Ok(_) => break,
                 Err(error) => {
                     tracing::warn!(
@@ -73,7 +73,7 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
             }
         }
 
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -87,14 +87,14 @@ async fn forward_change(
     members
         .call_until(
             &MetadataRequest::Member(command).into(),
-            Instant::now() + TRY,
+            Instant::now() + ATTEMPT_TIMEOUT,
         )
         .await
 }
 
 /// Warns about differences between the configured `members` and the membership in the local log. Either
 /// another member has moved and has yet to announce it, or the configuration is out of date.
-fn compare(config: &Config, agreed: &[MetadataAddress]) {
+fn warn_if_config_differs(config: &Config, agreed: &[MetadataAddress]) {
     for configured in config
         .raw
         .members

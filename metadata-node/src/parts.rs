@@ -21,17 +21,17 @@ use wmall_state::State;
 use wmall_transport::{Endpoint, Issuer, Target};
 
 use crate::backup::{self, BackupWatch, Backups};
-use crate::born::Born;
+use crate::born::MemberIdentity;
 use crate::config::{Config, RepairConfig};
 use crate::dashboard::Dashboard;
-use crate::init::others;
+use crate::init::other_metadata_nodes;
 use crate::insight::{InsightCaches, InsightSource};
 use crate::join::{Enrollment, Lifetimes};
 use crate::leader::mover::{Mover, MoverReports};
 use crate::leader::reencode::Reencoder;
 use crate::leader::{
-    ActivityLog, Challenger, ClusterClock, Collector, Failures, GatewayReports, Graces,
-    LinkMonitor, Liveness, Proposer, Reach, ReadIndex, RepairRules, Repairer, Volumes,
+    ActivityLog, Challenger, ClusterClock, Collector, GatewayReports, Graces, LinkMonitor,
+    Liveness, NodeProber, ProbeFailures, Proposer, ReadIndex, RepairRules, Repairer, Volumes,
 };
 use crate::members::Members;
 use crate::ops::MetadataOps;
@@ -48,12 +48,12 @@ const HEARTBEAT_MS: u64 = 300;
 const ELECTION_MIN_MS: u64 = 1_200;
 const ELECTION_MAX_MS: u64 = 2_400;
 /// Maximum number of snapshot bytes per message.
-const SNAPSHOT_PART: u64 = 2 << 20;
-/// Disks count as having vanished together if they go down within `down_after / TOGETHER` of each other, or
-/// within `TOGETHER_MS` if that is longer. Heartbeats and planning rounds are each a second apart, so
+const SNAPSHOT_PART_BYTES: u64 = 2 << 20;
+/// Disks count as having vanished together if they go down within `down_after / TOGETHER_DIVISOR` of each other, or
+/// within `MIN_TOGETHER_MS` if that is longer. Heartbeats and planning rounds are each a second apart, so
 /// simultaneous failures can be detected that far apart.
-const TOGETHER: u64 = 10;
-const TOGETHER_MS: u64 = 2_500;
+const TOGETHER_DIVISOR: u64 = 10;
+const MIN_TOGETHER_MS: u64 = 2_500;
 
 /// A member's Raft log, snapshots and state machine.
 #[derive(Clone)]
@@ -64,7 +64,7 @@ pub(crate) struct Storage {
 }
 
 /// The components of a running metadata node.
-pub(crate) struct Parts {
+pub(crate) struct NodeComponents {
     config: Config,
     cluster: ClusterId,
     endpoint: Endpoint,
@@ -80,7 +80,7 @@ pub(crate) struct Parts {
     proposer: Proposer,
     reads: ReadIndex,
     repairer: Repairer,
-    failures: Arc<Failures>,
+    failures: Arc<ProbeFailures>,
     activity: Arc<ActivityLog>,
     caches: Arc<InsightCaches>,
     gateways: Arc<GatewayReports>,
@@ -90,15 +90,16 @@ pub(crate) struct Parts {
     pub(crate) dashboard: Option<Arc<Dashboard>>,
 }
 
-impl Parts {
+impl NodeComponents {
     /// Starts Raft and builds the other components. Fails if another member reports that this data directory
     /// was recreated or rolled back.
     pub(crate) async fn start(
         config: &Config,
-        born: Born,
+        born: MemberIdentity,
         (cluster, endpoint): (ClusterId, Endpoint),
         storage: Storage,
-        (issuer, lifetimes): (Arc<Issuer>, Lifetimes),
+        issuer: Arc<Issuer>,
+        lifetimes: Lifetimes,
     ) -> Result<Self, RunError> {
         let Storage {
             log,
@@ -142,7 +143,7 @@ impl Parts {
             state.clone(),
             peers.replication.clone(),
         );
-        let repairer = repairer(config, (&raft, &state, &liveness, &clock));
+        let repairer = repairer(config, &raft, &state, &liveness, &clock);
         let reads = ReadIndex::start(raft.clone(), peers.clone());
         let links = Arc::new(LinkMonitor::new(
             raft.clone(),
@@ -192,7 +193,7 @@ impl Parts {
             .raw
             .dashboard
             .clone()
-            .map(|own| own.of_member(&config.address));
+            .map(|own| own.with_default_url(&config.address));
         if let Some(tls) = settings.as_mut().and_then(|settings| settings.tls.as_mut()) {
             tls.callers = Some(config.raw.identity_dir.join("ca.pem"));
         }
@@ -239,7 +240,11 @@ impl Parts {
     }
 
     /// Spawns the background tasks, which run until aborted.
-    pub(crate) fn tasks(&self, ballast: Ballast, challenges: IntCounterVec) -> Vec<JoinHandle<()>> {
+    pub(crate) fn spawn_tasks(
+        &self,
+        ballast: Ballast,
+        challenges: IntCounterVec,
+    ) -> Vec<JoinHandle<()>> {
         let Storage {
             log,
             snapshots,
@@ -268,17 +273,17 @@ impl Parts {
             wmall_tasks::spawn(self.reach().run()),
             wmall_tasks::spawn(self.links.clone().run(Duration::from_millis(raw.reach_ms))),
             wmall_tasks::spawn(self.links.clone().keep_members_connected()),
-            wmall_tasks::spawn(refuse_revoked(
+            wmall_tasks::spawn(propagate_revocations(
                 state.clone(),
                 self.map_versions.clone(),
                 self.endpoint.clone(),
             )),
         ];
 
-        let folder = raw.data_dir.clone();
+        let data_dir = raw.data_dir.clone();
         let volumes = self.volumes.clone();
         tasks.push(wmall_tasks::spawn(free_space::watch_data(
-            folder,
+            data_dir,
             raw.volume,
             ballast,
             volumes.clone(),
@@ -356,8 +361,8 @@ impl Parts {
         }
     }
 
-    fn reach(&self) -> Reach {
-        Reach {
+    fn reach(&self) -> NodeProber {
+        NodeProber {
             raft: self.raft.clone(),
             state: self.storage.state.clone(),
             liveness: self.liveness.clone(),
@@ -432,7 +437,7 @@ impl Parts {
             },
             dashboard: self.dashboard.clone(),
             refusals: Default::default(),
-            forwarded: wmall_transport::Room::new(crate::rpc::FORWARDED),
+            forwarded: wmall_transport::Room::new(crate::rpc::FORWARDING_LIMITS),
             endpoint: self.endpoint.clone(),
         })
     }
@@ -441,7 +446,10 @@ impl Parts {
 /// Builds the repairer, whose `repair` settings can be changed while the node runs.
 fn repairer(
     config: &Config,
-    (raft, state, liveness, clock): (&Raft, &Arc<State>, &Arc<Liveness>, &Arc<ClusterClock>),
+    raft: &Raft,
+    state: &Arc<State>,
+    liveness: &Arc<Liveness>,
+    clock: &Arc<ClusterClock>,
 ) -> Repairer {
     let together_ms = together_ms(config);
     let rules_of = move |repair: &RepairConfig| RepairRules {
@@ -458,13 +466,13 @@ fn repairer(
     };
 
     let rules = Arc::new(Mutex::new(rules_of(&config.raw.repair)));
-    let changed = rules.clone();
+    let live_rules = rules.clone();
     live::offer(
         "repair",
         &RepairConfig::KEYS,
         &config.raw.repair,
         move |repair| {
-            *changed.lock().unwrap_or_else(PoisonError::into_inner) = rules_of(repair);
+            *live_rules.lock().unwrap_or_else(PoisonError::into_inner) = rules_of(repair);
             Ok(())
         },
     );
@@ -492,7 +500,10 @@ fn other_members(config: &Config, state: &State) -> Vec<(NodeName, Target)> {
         .filter_map(|(_, member)| target(member))
         .map(|target| (target.node.clone(), target));
 
-    let all: BTreeMap<NodeName, Target> = others(config).into_iter().chain(known).collect();
+    let all: BTreeMap<NodeName, Target> = other_metadata_nodes(config)
+        .into_iter()
+        .chain(known)
+        .collect();
     all.into_iter().collect()
 }
 
@@ -511,7 +522,7 @@ async fn start_raft(
         // `trigger_snapshots` decides on snapshots and purges.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        snapshot_max_chunk_size: SNAPSHOT_PART,
+        snapshot_max_chunk_size: SNAPSHOT_PART_BYTES,
         // Effectively no timeout: the transport already cancels a snapshot part that makes no
         // progress.
         install_snapshot_timeout: 86_400_000,
@@ -530,7 +541,11 @@ async fn start_raft(
 }
 
 /// Passes the revocation list to the endpoint whenever the cluster map changes.
-async fn refuse_revoked(state: Arc<State>, mut versions: watch::Receiver<u64>, endpoint: Endpoint) {
+async fn propagate_revocations(
+    state: Arc<State>,
+    mut versions: watch::Receiver<u64>,
+    endpoint: Endpoint,
+) {
     while versions.changed().await.is_ok() {
         endpoint.set_revoked(&state.topology().revoked);
     }
@@ -550,15 +565,15 @@ async fn avoid_leading_while_unfit(
     let mut aside = false;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let now = clock.is_too_skewed_to_lead();
-        if now != aside {
+        let is_skewed = clock.is_too_skewed_to_lead();
+        if is_skewed != aside {
             tracing::warn!(
                 name: "whether_this_member_s_clock_is_too_far_off_to_lead_has_changed",
-                aside = now,
+                aside = is_skewed,
                 "leader eligibility changed; this member does not lead while its clock is badly skewed \
                  (aside=true)"
             );
-            aside = now;
+            aside = is_skewed;
             peers.suppress_appends(aside);
         }
 
@@ -573,7 +588,7 @@ async fn watch_leadership(raft: Raft, liveness: Arc<Liveness>) {
     loop {
         metrics.mark_unchanged();
         let leads = is_leader(&raft);
-        liveness.leads(leads, Instant::now());
+        liveness.set_leading(leads, Instant::now());
         if metrics.changed().await.is_err() {
             return;
         }
@@ -582,5 +597,5 @@ async fn watch_leadership(raft: Raft, liveness: Arc<Liveness>) {
 
 /// Returns the window within which disk failures count as simultaneous.
 fn together_ms(config: &Config) -> u64 {
-    (config.raw.down_after_ms / TOGETHER).max(TOGETHER_MS)
+    (config.raw.down_after_ms / TOGETHER_DIVISOR).max(MIN_TOGETHER_MS)
 }

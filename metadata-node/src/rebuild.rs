@@ -27,11 +27,11 @@ use wmall_transport::{Endpoint, Identity};
 
 use crate::raft::{SnapshotError, SnapshotFolder};
 pub use agree::OtherMap;
-use agree::{Agreed, agree};
-use ask::{Addresses, all_maps, list, read_blocks, target_of};
+use agree::{AgreedMap, choose_map};
+use ask::{Addresses, fetch_maps, list_pieces, read_blocks, target_of};
 use inventory::Inventory;
 use wmall_state::State;
-use write::Writer;
+use write::RecoveredFileWriter;
 
 /// Rebuilds the metadata from the data nodes, starting with `seeds`, and writes a snapshot to `out`. A list
 /// of the recovered files is written next to it, with the extension `.files`.
@@ -66,7 +66,7 @@ pub async fn rebuild_onto(
     };
 
     let folder = ScratchFolder::beside(out).map_err(failed)?;
-    let state = State::open(crate::view::anew(&folder.path().join("view"))?)?;
+    let state = State::open(crate::view::create_empty(&folder.path().join("view"))?)?;
     let snapshots = SnapshotFolder::open(&folder.path().join("snapshots"), cluster.0)
         .map_err(SnapshotError::Io)?;
     backup
@@ -78,15 +78,15 @@ pub async fn rebuild_onto(
         .iter()
         .map(|s| (s.name.clone(), s.address.clone()))
         .collect();
-    let told = all_maps(&endpoint, &seeds).await?;
-    let agreed = agree(told, map_of).map_err(|told| match map_of {
+    let saved_maps = fetch_maps(&endpoint, &seeds).await?;
+    let agreed = choose_map(saved_maps, map_of).map_err(|saved_maps| match map_of {
         Some(node) => RebuildError::NoChoice(node.clone()),
         None => {
-            let told: Vec<String> = told
+            let versions: Vec<String> = saved_maps
                 .iter()
                 .map(|m| format!("{}: version {}", m.node, m.version))
                 .collect();
-            RebuildError::NoAgreement(told.join(", "))
+            RebuildError::NoAgreement(versions.join(", "))
         }
     })?;
 
@@ -98,7 +98,7 @@ pub async fn rebuild_onto(
         );
     }
 
-    let Agreed {
+    let AgreedMap {
         map,
         by: map_of,
         others: other_maps,
@@ -110,7 +110,7 @@ pub async fn rebuild_onto(
         map.pools.entry(*id).or_insert_with(|| table.clone());
     }
 
-    let found = Inventory::create(&folder.path().join("pieces"))?;
+    let inventory = Inventory::create(&folder.path().join("pieces"))?;
     let mut report = Rebuilt {
         map_version: map.version,
         map_of,
@@ -120,11 +120,11 @@ pub async fn rebuild_onto(
 
     let mut last = None;
     for node in map.nodes.values() {
-        match list(
+        match list_pieces(
             &endpoint,
             &map,
             &target_of(&map, &node.name, &seeds),
-            &found,
+            &inventory,
         )
         .await
         {
@@ -144,7 +144,7 @@ pub async fn rebuild_onto(
         }
     }
 
-    found.check()?;
+    inventory.check()?;
     if let Some(last) = last.filter(|_| !without_silent || report.nodes.is_empty()) {
         let nodes: Vec<&str> = report.silent.iter().map(NodeName::as_str).collect();
         return Err(RebuildError::Silent {
@@ -153,25 +153,25 @@ pub async fn rebuild_onto(
         });
     }
 
-    read_blocks(&endpoint, &map, &seeds, &found).await?;
+    read_blocks(&endpoint, &map, &seeds, &inventory).await?;
     endpoint.close().await;
 
-    write(
-        &Scratch {
+    write_snapshot(
+        &ScratchState {
             state,
             snapshots,
             folder,
         },
         out,
         &map,
-        found,
+        inventory,
         &mut report,
     )?;
     Ok(report)
 }
 
 /// The state that is being rebuilt, in a temporary directory.
-struct Scratch {
+struct ScratchState {
     state: State,
     snapshots: SnapshotFolder,
     folder: ScratchFolder,
@@ -179,12 +179,12 @@ struct Scratch {
 
 /// Adds the collected data to the state and writes it as a snapshot, which is verified before it gets its
 /// final name.
-fn write(
-    Scratch {
+fn write_snapshot(
+    ScratchState {
         state,
         snapshots,
         folder,
-    }: &Scratch,
+    }: &ScratchState,
     out: &Path,
     map: &Topology,
     found: Inventory,
@@ -197,7 +197,7 @@ fn write(
     state.adopt_map(map)?;
 
     let mut list = OutFile::create(&out.with_extension("files")).map_err(failed)?;
-    let mut writer = Writer {
+    let mut writer = RecoveredFileWriter {
         state,
         found: &found,
         map,
@@ -208,9 +208,9 @@ fn write(
         list: BufWriter::new(list.file().try_clone().map_err(failed)?),
     };
 
-    writer.add_manifests(report).map_err(|e| e.at(out))?;
-    writer.add_chunks(report).map_err(|e| e.at(out))?;
-    writer.flush().map_err(|e| e.at(out))?;
+    writer.add_manifests(report).map_err(|e| e.with_path(out))?;
+    writer.add_chunks(report).map_err(|e| e.with_path(out))?;
+    writer.flush().map_err(|e| e.with_path(out))?;
     writer.list.flush().map_err(failed)?;
     found.check()?;
 

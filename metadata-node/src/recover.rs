@@ -29,11 +29,11 @@ use wmall_runtime::clock::now_ms;
 use wmall_runtime::folder::exchange;
 use wmall_state::Membership;
 
-use crate::born::Born;
+use crate::born::MemberIdentity;
 use crate::config::Config;
 use crate::init::InitError;
 use crate::raft::{LogStore, LogStoreError, SnapshotError, SnapshotFolder, SnapshotSummary};
-use crate::survivor::{Standing, Survivor, SurvivorError, beside, sync_parent};
+use crate::survivor::{Standing, Survivor, SurvivorError, sync_parent, with_suffix};
 use crate::types::Member;
 
 /// An error from recovering a cluster from one member.
@@ -89,12 +89,12 @@ pub struct Recovered {
 impl Survivor {
     /// Checks that recovery applies: according to its own log, this node is a member and not the only voter.
     pub fn may_recover(&self) -> Result<(), RecoverError> {
-        self.alone().map(|_| ())
+        self.own_member_entry().map(|_| ())
     }
 
     /// Returns this node's entry in the last membership, with its currently configured address. Fails if the
     /// node is not a member or is already the only voter.
-    fn alone(&self) -> Result<Member, RecoverError> {
+    fn own_member_entry(&self) -> Result<Member, RecoverError> {
         let id = self.config.id;
         let name = self.config.raw.name.as_str();
         let Some(own) = self.membership.get_node(&id).filter(|own| own.name == name) else {
@@ -123,25 +123,25 @@ impl Survivor {
     /// Replaces the data directory with that of a new single-member cluster, and keeps the old directory next
     /// to it.
     pub async fn recover(mut self) -> Result<Recovered, RecoverError> {
-        let own = self.alone()?;
+        let own = self.own_member_entry()?;
         let address = own.address.clone();
 
         // Resolve symlinks, so that a link stays a link and its target is the directory that is swapped.
         let folder = &self.config.raw.data_dir;
         let folder = fs::canonicalize(folder).map_err(cannot_change(folder))?;
-        let building = beside(&folder, ".recovering");
+        let building = with_suffix(&folder, ".recovering");
         if building.exists() {
             fs::remove_dir_all(&building).map_err(cannot_change(&building))?;
         }
 
-        let begun = self.build_recovered_dir(&building, own).await;
-        let snapshot = begun.inspect_err(|_| {
+        let built = self.build_recovered_dir(&building, own).await;
+        let snapshot = built.inspect_err(|_| {
             let _ = fs::remove_dir_all(&building);
         })?;
 
         let permissions = fs::metadata(&folder).map(|m| m.permissions());
-        let same = permissions.and_then(|p| fs::set_permissions(&building, p));
-        same.map_err(cannot_change(&building))?;
+        let copied = permissions.and_then(|p| fs::set_permissions(&building, p));
+        copied.map_err(cannot_change(&building))?;
 
         // Close all files before renaming the directory: the state database may create files by path.
         let Self {
@@ -154,7 +154,7 @@ impl Survivor {
         } = self;
         drop((log, snapshots, state));
 
-        let kept = swap(&folder, &building)?;
+        let kept = swap_directories(&folder, &building)?;
         Ok(Recovered {
             standing,
             address,
@@ -175,9 +175,9 @@ impl Survivor {
 
         // Use a new incarnation, so that the lost members, should they return, do not accept this node as
         // theirs.
-        let born = Born::new(id);
+        let born = MemberIdentity::new(id);
         own.incarnation = born.incarnation;
-        crate::init::prepare(&config)?;
+        crate::init::prepare_data_dir(&config)?;
 
         let (snapshots, state) = self.replay_into(folder).await?;
         state.begin_again(Membership {
@@ -212,14 +212,14 @@ impl Survivor {
         }
         drop(log);
 
-        crate::init::finish(&config, born)?;
+        crate::init::write_identity_record(&config, born)?;
         Ok(summary)
     }
 }
 
 /// Swaps the new directory into the place of the old one and returns the old directory's new path.
-fn swap(folder: &Path, new: &Path) -> Result<PathBuf, RecoverError> {
-    let kept = beside(folder, &format!(".before-recover-{}", now_ms()));
+fn swap_directories(folder: &Path, new: &Path) -> Result<PathBuf, RecoverError> {
+    let kept = with_suffix(folder, &format!(".before-recover-{}", now_ms()));
     let named = fs::rename(new, &kept).and_then(|()| sync_parent(folder));
     named.map_err(cannot_change(new))?;
 

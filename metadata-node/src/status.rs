@@ -22,7 +22,7 @@ use wmall_state::{Counters, Margins, NO_EPOCH, State, UnavailableDisks, slots_an
 
 use crate::leader::mover::MoverReports;
 use crate::leader::{
-    Clocks, ClusterClock, Failures, GatewayReports, LinkMonitor, Liveness, Repairer, Space,
+    Clocks, ClusterClock, GatewayReports, LinkMonitor, Liveness, ProbeFailures, Repairer, Space,
     Volumes, refusing_groups, refusing_pools,
 };
 use crate::raft::Peers;
@@ -45,21 +45,21 @@ pub(crate) struct StatusSource {
     pub(crate) volumes: Arc<Volumes>,
     pub(crate) name: NodeName,
     pub(crate) peers: Arc<Peers>,
-    pub(crate) failures: Arc<Failures>,
+    pub(crate) failures: Arc<ProbeFailures>,
     pub(crate) gateways: Arc<GatewayReports>,
     pub(crate) links: Arc<LinkMonitor>,
     pub(crate) mover: Arc<MoverReports>,
 }
 
 /// Builds the error for a stop that is unsafe because of broken network links.
-fn cut_off(harm: &str, links: &str) -> RpcError {
+fn broken_links_error(harm: &str, links: &str) -> RpcError {
     RpcError::new(ErrorCode::Unsafe, format!("{harm}: there is {links}"))
         .hint("repair these links first")
 }
 
 impl StatusSource {
     pub(crate) fn compute(&self, now: Instant) -> Result<ClusterStatus, StoreError> {
-        Ok(self.with_grades(self.state.grades(&self.silent(now))?, now))
+        Ok(self.with_grades(self.state.grades(&self.unavailable_disks(now))?, now))
     }
 
     /// Returns the cluster status, and each pool's chunk counts by margin: the number of further pieces a
@@ -68,7 +68,9 @@ impl StatusSource {
         &self,
         now: Instant,
     ) -> Result<(ClusterStatus, Margins), StoreError> {
-        let (chunks, margins) = self.state.grades_and_margins(&self.silent(now))?;
+        let (chunks, margins) = self
+            .state
+            .grades_and_margins(&self.unavailable_disks(now))?;
         Ok((self.with_grades(chunks, now), margins))
     }
 
@@ -87,8 +89,8 @@ impl StatusSource {
             .collect())
     }
 
-    pub(crate) fn silent(&self, now: Instant) -> UnavailableDisks {
-        self.liveness.silent(&self.state.topology(), now)
+    pub(crate) fn unavailable_disks(&self, now: Instant) -> UnavailableDisks {
+        self.liveness.unavailable_disks(&self.state.topology(), now)
     }
 
     fn with_grades(&self, chunks: GradeCounts, now: Instant) -> ClusterStatus {
@@ -129,7 +131,7 @@ impl StatusSource {
             chunk_bytes,
             redundant_bytes,
             tickets: counters.tickets.values().sum(),
-            repair: self.repair(&topology),
+            repair: self.repair_status(&topology),
             capacity,
             forecast,
             jobs: in_state(JobState::Running),
@@ -141,7 +143,7 @@ impl StatusSource {
             deletion_held: counters.deletion_held,
             pools: topology.pools.values().map(|t| t.pool.clone()).collect(),
             members: self.members(now),
-            writes: self.writes(&topology, &counters, &nodes, now),
+            writes: self.write_status(&topology, &counters, &nodes, now),
             nodes,
             now_ms,
             clock_behind_ms,
@@ -149,7 +151,7 @@ impl StatusSource {
             clocks,
             clones: self.state.clones(now_ms),
             volumes: self.volumes.all(),
-            metadata_full: self.volumes.full(),
+            metadata_full: self.volumes.full_reason(),
             index,
         }
     }
@@ -230,7 +232,7 @@ impl StatusSource {
             .unwrap_or(0);
         if !metadata.is_empty() && left * 2 <= voters.len() {
             if let Some(links) = network.describe_broken() {
-                return Err(cut_off(
+                return Err(broken_links_error(
                     "the remaining metadata nodes may not form a quorum",
                     &links,
                 ));
@@ -249,13 +251,13 @@ impl StatusSource {
         if let Some(links) = network.describe_broken()
             && let Some(zone) = self.zone_without_writes(&data, network, now)
         {
-            return Err(cut_off(
+            return Err(broken_links_error(
                 &format!("zone {zone} would reach too few data nodes to write"),
                 &links,
             ));
         }
 
-        self.without(&data, now).map_err(RpcError::internal)
+        self.predict_stop(&data, now).map_err(RpcError::internal)
     }
 
     /// Returns a zone whose broken links make it depend on the `stopped` data nodes for writes.
@@ -266,7 +268,7 @@ impl StatusSource {
         now: Instant,
     ) -> Option<String> {
         let topology = self.state.topology();
-        let taking = self.taking(&self.nodes(&topology, &self.state.counters().1, now));
+        let writable = self.writable_disks(&self.nodes(&topology, &self.state.counters().1, now));
 
         let zone_of = |name: &str| Some(&topology.nodes.get(&name.parse::<NodeName>().ok()?)?.zone);
         let broken = network.links.iter().filter(|link| link.path.is_none());
@@ -277,7 +279,7 @@ impl StatusSource {
             let is_reached = |node: &NodeInfo| {
                 !cuts.contains(&(zone, &node.zone)) && !stopped.contains(&node.name)
             };
-            let disks = taking
+            let disks = writable
                 .iter()
                 .copied()
                 .filter(|disk| topology.node_of(*disk).is_some_and(is_reached));
@@ -291,7 +293,7 @@ impl StatusSource {
     }
 
     /// Predicts the effect of stopping the given data nodes, in addition to those in maintenance.
-    pub(crate) fn without(
+    pub(crate) fn predict_stop(
         &self,
         stopped: &BTreeSet<NodeName>,
         now: Instant,
@@ -313,19 +315,19 @@ impl StatusSource {
         let away: HashSet<DiskId> = away.map(|disk| disk.id).collect();
 
         let nodes = self.nodes(&topology, &counters, now);
-        let taking = self.taking(&nodes);
-        let still = taking.difference(&away).copied().collect();
+        let writable = self.writable_disks(&nodes);
+        let still_writable = writable.difference(&away).copied().collect();
         let groups = |taking| refusing_groups(&topology, taking);
 
-        let silent = self.liveness.silent(&topology, now);
+        let silent = self.liveness.unavailable_disks(&topology, now);
         let mut without = silent.clone();
         without.extend(&away);
 
         Ok(StopView {
             now: self.state.grades(&silent)?,
             without: self.state.grades(&without)?,
-            refusing_now: groups(&taking),
-            refusing: groups(&still),
+            refusing_now: groups(&writable),
+            refusing: groups(&still_writable),
         })
     }
 
@@ -358,7 +360,7 @@ impl StatusSource {
     }
 
     /// Computes the capacity report and forecast for a hypothetical hardware change.
-    pub(crate) fn plan(
+    pub(crate) fn plan_capacity(
         &self,
         plan: &CapacityPlan,
         now: Instant,
@@ -376,7 +378,7 @@ impl StatusSource {
         Ok(PlannedCapacity { capacity, forecast })
     }
 
-    fn repair(&self, topology: &Topology) -> RepairStatus {
+    fn repair_status(&self, topology: &Topology) -> RepairStatus {
         let rows = topology.pools.values().flat_map(|t| &t.rows);
         let plan = self.repairer.last_plan();
         let halted = plan.halted.map(|halt| {
@@ -400,30 +402,30 @@ impl StatusSource {
 
     /// Returns the disks that accept new chunks. A disk whose node has not contacted this leader yet is
     /// assumed to accept them.
-    fn taking(&self, nodes: &[NodeStatus]) -> HashSet<DiskId> {
+    fn writable_disks(&self, nodes: &[NodeStatus]) -> HashSet<DiskId> {
         let now_ms = self.clock.now_ms();
-        let takes = |node: &NodeStatus, disk: &DiskStatus| {
-            let well = disk.writable && disk.fenced_before_ms <= now_ms && !disk.quarantined;
-            node.state == NodeState::Up && (well || node.silent_ms.is_none())
+        let accepts_writes = |node: &NodeStatus, disk: &DiskStatus| {
+            let is_healthy = disk.writable && disk.fenced_before_ms <= now_ms && !disk.quarantined;
+            node.state == NodeState::Up && (is_healthy || node.silent_ms.is_none())
         };
         nodes
             .iter()
-            .flat_map(|n| n.disks.iter().filter(move |d| takes(n, d)))
+            .flat_map(|n| n.disks.iter().filter(move |d| accepts_writes(n, d)))
             .map(|d| d.id)
             .collect()
     }
 
-    fn writes(
+    fn write_status(
         &self,
         topology: &Topology,
         counters: &Counters,
         nodes: &[NodeStatus],
         now: Instant,
     ) -> WriteStatus {
-        let taking = self.taking(nodes);
+        let writable = self.writable_disks(nodes);
         let restored = counters.feed_epoch == NO_EPOCH;
         WriteStatus {
-            refusing: refusing_pools(topology, &taking),
+            refusing: refusing_pools(topology, &writable),
             fenced_before_ms: counters.fenced_before_ms,
             waiting_ms: self
                 .liveness
@@ -458,7 +460,10 @@ impl StatusSource {
         let member = |(id, node): (&u64, &crate::types::Member)| {
             let (silent, report) = match node.name == self.name.as_str() {
                 true => (Duration::ZERO, Some(self.peers.report())),
-                false => self.peers.answers().of(&node.name, led, now),
+                false => self
+                    .peers
+                    .answers()
+                    .silence_and_report(&node.name, led, now),
             };
             let matched = matched(*id);
             MemberStatus {
@@ -486,18 +491,19 @@ impl StatusSource {
         topology
             .nodes
             .values()
-            .map(|node| self.node((topology, &slots), counters, node, now))
+            .map(|node| self.node_status(topology, &slots, counters, node, now))
             .collect()
     }
 
-    fn node(
+    fn node_status(
         &self,
-        (topology, slots): (&Topology, &HashMap<DiskId, Slots>),
+        topology: &Topology,
+        slots: &HashMap<DiskId, SlotCounts>,
         counters: &Counters,
         node: &NodeInfo,
         now: Instant,
     ) -> NodeStatus {
-        let (state, silent, heard) = self.liveness.of(&node.name, now);
+        let (state, silent, heard) = self.liveness.node_state(&node.name, now);
         let returns = self.liveness.returns(&node.name, now);
         let facts = self.liveness.facts(&node.name);
 
@@ -575,15 +581,15 @@ fn job_view(topology: &Topology, job: Job, stuck: u64, now_ms: u64) -> JobView {
 
 /// The number of slots on a disk: in total, and dirty.
 #[derive(Debug, Clone, Copy, Default)]
-struct Slots {
+struct SlotCounts {
     all: u64,
     dirty: u64,
 }
 
 /// Counts every disk's slots in a single pass, since a thousand disks can share tens of thousands of replica
 /// sets.
-fn slots_by_disk(topology: &Topology) -> HashMap<DiskId, Slots> {
-    let mut by_disk: HashMap<DiskId, Slots> = HashMap::new();
+fn slots_by_disk(topology: &Topology) -> HashMap<DiskId, SlotCounts> {
+    let mut by_disk: HashMap<DiskId, SlotCounts> = HashMap::new();
     for row in topology.pools.values().flat_map(|t| &t.rows) {
         for (disk, dirty_at) in row.slots.iter().zip(&row.dirty_at) {
             let slots = by_disk.entry(*disk).or_default();

@@ -24,7 +24,7 @@ use wmall_runtime::{FolderError, FolderLock, OutFile, ScratchFolder};
 use wmall_state::State;
 use wmall_transport::{Identity, IdentityError};
 
-use crate::born::Born;
+use crate::born::MemberIdentity;
 use crate::config::Config;
 use crate::raft::position::{members_to_raft, to_raft};
 use crate::raft::{
@@ -134,13 +134,15 @@ impl Survivor {
 
     /// Opens the configured data directory as that of a member of `cluster`.
     pub(crate) async fn open_as(config: &Config, cluster: [u8; 16]) -> Result<Self, SurvivorError> {
-        let folder = &config.raw.data_dir;
-        let read = |source| SurvivorError::Io {
-            path: folder.display().to_string(),
+        let data_dir = &config.raw.data_dir;
+        let io_error = |source| SurvivorError::Io {
+            path: data_dir.display().to_string(),
             source,
         };
-        let no_member = || SurvivorError::NotInitialised(folder.display().to_string());
-        let born = Born::load(folder).map_err(read)?.ok_or_else(no_member)?;
+        let not_initialised = || SurvivorError::NotInitialised(data_dir.display().to_string());
+        let born = MemberIdentity::load(data_dir)
+            .map_err(io_error)?
+            .ok_or_else(not_initialised)?;
         if born.id != config.id {
             return Err(SurvivorError::WrongMember {
                 found: born.id,
@@ -148,26 +150,26 @@ impl Survivor {
             });
         }
 
-        let lock = FolderLock::acquire(folder)?;
+        let lock = FolderLock::acquire(data_dir)?;
         let mut log = LogStore::open(
-            &folder.join("raft"),
+            &data_dir.join("raft"),
             cluster,
             config.id,
             config.raw.name.as_str(),
         )?;
         if log.is_pristine() {
-            return Err(SurvivorError::NeverTookPart(folder.display().to_string()));
+            return Err(SurvivorError::NeverTookPart(data_dir.display().to_string()));
         }
 
-        let snapshots =
-            SnapshotFolder::open(&folder.join("snapshots"), cluster).map_err(SnapshotError::Io)?;
-        let state = view::open(folder, &log, &snapshots)?;
+        let snapshots = SnapshotFolder::open(&data_dir.join("snapshots"), cluster)
+            .map_err(SnapshotError::Io)?;
+        let state = view::open(data_dir, &log, &snapshots)?;
 
         let applied = state.applied();
-        let in_map = applied.log_id.as_ref().map(to_raft);
-        let last = log.get_log_state().await?.last_log_id.max(in_map);
-        let behind = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index + 1);
-        let unapplied = behind(in_map)..behind(last);
+        let last_applied = applied.log_id.as_ref().map(to_raft);
+        let last = log.get_log_state().await?.last_log_id.max(last_applied);
+        let next_index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index + 1);
+        let unapplied = next_index(last_applied)..next_index(last);
 
         let later = last_membership(&mut log, unapplied.clone()).await?;
         let membership = later.unwrap_or_else(|| {
@@ -186,7 +188,7 @@ impl Survivor {
             last_term,
             term: voted.max(last_term),
             past_applied: unapplied.end.saturating_sub(unapplied.start),
-            members: known(&membership),
+            members: known_members(&membership),
         };
 
         let config = config.clone();
@@ -221,7 +223,7 @@ impl Survivor {
         // to.
         let base = snapshots.exporting(wmall_runtime::random::bytes());
         self.snapshots.write(&self.state, &base)?;
-        let state = State::open(crate::view::anew(&folder.join("view"))?)?;
+        let state = State::open(crate::view::create_empty(&folder.join("view"))?)?;
         snapshots.restore(&base, &state)?;
         fs::remove_file(&base).map_err(SnapshotError::Io)?;
 
@@ -229,7 +231,7 @@ impl Survivor {
         let mut machine = Machine::new(state.clone(), snapshots.clone());
         let mut next = self.unapplied.start;
         while next < self.unapplied.end {
-            let entries = page(&mut self.log, next..self.unapplied.end).await?;
+            let entries = read_page(&mut self.log, next..self.unapplied.end).await?;
             next += entries.len() as u64;
             machine.apply(entries).await?;
         }
@@ -256,7 +258,7 @@ impl Survivor {
 }
 
 /// Reads entries from the start of `range`, as many as fit in one message. Fails if an entry is missing.
-async fn page(
+async fn read_page(
     log: &mut LogStore,
     range: std::ops::Range<u64>,
 ) -> Result<Vec<Entry>, SurvivorError> {
@@ -279,7 +281,7 @@ async fn last_membership(
 ) -> Result<Option<Membership<u64, Member>>, SurvivorError> {
     let mut last = None;
     while !range.is_empty() {
-        for entry in page(log, range.clone()).await? {
+        for entry in read_page(log, range.clone()).await? {
             range.start = entry.log_id.index + 1;
             if let EntryPayload::Membership(membership) = entry.payload {
                 last = Some(membership);
@@ -289,7 +291,7 @@ async fn last_membership(
     Ok(last)
 }
 
-fn known(membership: &Membership<u64, Member>) -> Vec<KnownMember> {
+fn known_members(membership: &Membership<u64, Member>) -> Vec<KnownMember> {
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     let member = |(&id, member): (&u64, &Member)| KnownMember {
         id,
@@ -301,7 +303,7 @@ fn known(membership: &Membership<u64, Member>) -> Vec<KnownMember> {
 }
 
 /// Returns `path` with `suffix` appended to its last component.
-pub(crate) fn beside(path: &Path, suffix: &str) -> PathBuf {
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)

@@ -52,7 +52,7 @@ pub fn open(folder: &Path, log: &LogStore, snapshots: &SnapshotFolder) -> Result
 }
 
 /// Creates an empty key-value store at `path`, of the kind that backs a node's state database.
-pub(crate) fn anew(path: &Path) -> Result<Box<dyn Store>, StoreError> {
+pub(crate) fn create_empty(path: &Path) -> Result<Box<dyn Store>, StoreError> {
     Ok(Box::new(Buffered::new(LsmStore::create_anew(path)?)))
 }
 
@@ -70,7 +70,7 @@ fn open_trusted(path: &Path) -> Option<State> {
 }
 
 fn rebuild(path: &Path, purged: u64, snapshots: &SnapshotFolder) -> Result<State, ViewError> {
-    let state = State::open(anew(path)?)?;
+    let state = State::open(create_empty(path)?)?;
     let mut reached = 0;
     if let Some((meta, file)) = snapshots.newest()? {
         snapshots.restore(&file, &state)?;

@@ -93,7 +93,7 @@ impl Role {
     /// Returns true if a principal with this role may make `call`.
     pub fn may_call(self, call: CallKind) -> bool {
         use CallKind as C;
-        let call = governing(call);
+        let call = governing_call(call);
         match self {
             Self::Metadata => {
                 moves_objects(call)
@@ -209,7 +209,7 @@ fn moves_objects(call: CallKind) -> bool {
 
 /// Returns the call whose permission applies to `call`. A call that extends another call shares its
 /// permission.
-fn governing(call: CallKind) -> CallKind {
+fn governing_call(call: CallKind) -> CallKind {
     match call {
         CallKind::Gateways | CallKind::Network => CallKind::Status,
         CallKind::Probe => CallKind::Challenge,
@@ -291,7 +291,7 @@ mod tests {
     ];
 
     #[test]
-    fn the_table_is_as_it_should_be_for_every_role_and_call() {
+    fn permissions_match_the_table() {
         for &kind in CallKind::EVERY {
             let (_, expected) = TABLE
                 .iter()

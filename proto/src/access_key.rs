@@ -173,7 +173,7 @@ mod tests {
     use crate::identity::Access;
 
     #[test]
-    fn a_key_allows_exactly_what_it_and_its_user_both_allow() {
+    fn effective_scopes_intersect_key_and_user() {
         let all = ["a:read", "a:admin", "b:write", "*:read", "*:write"]
             .map(|s| s.parse::<Scope>().unwrap());
         let subset = |bits: usize| {

@@ -234,7 +234,7 @@ mod tests {
     use crate::codec;
 
     #[test]
-    fn names_and_both_families_are_addresses() {
+    fn host_names_ipv4_and_ipv6_parse() {
         for (text, shown) in [
             ("10.0.0.1:7400", "10.0.0.1:7400"),
             ("[fd00::1]:7400", "[fd00::1]:7400"),

@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_field_is_under_the_signature() {
+    fn signature_covers_every_field() {
         let cluster = ClusterId([9; 16]);
         let key = SigningKey::from([7u8; 32]);
         let public: [u8; 32] = VerificationKey::from(&key).into();

@@ -18,7 +18,7 @@ const MAX_DEPTH: usize = 3;
 /// Domain separator and version of the signed bytes.
 const DOMAIN: &[u8; 16] = b"wmall.receipt.v2";
 /// Length of the signed statement in bytes.
-const STATEMENT: usize = 84;
+const STATEMENT_BYTES: usize = 84;
 
 type Hash = [u8; 32];
 
@@ -53,8 +53,8 @@ pub struct Signer {
 
 impl Signer {
     /// Returns the canonical bytes to sign. The layout is in `docs/formats.md`.
-    fn statement(&self, root: &Hash) -> [u8; STATEMENT] {
-        let mut out = [0; STATEMENT];
+    fn statement(&self, root: &Hash) -> [u8; STATEMENT_BYTES] {
+        let mut out = [0; STATEMENT_BYTES];
         let disk = self.disk.0.to_le_bytes();
         let fields: [&[u8]; 5] = [DOMAIN, &self.cluster.0, &disk, &self.incarnation.0, root];
 
@@ -69,7 +69,7 @@ impl Signer {
     /// Signs up to [`MAX_BATCH`] leaves with one signature. Returns one proof per leaf, in order.
     pub(crate) fn sign(&self, leaves: &[Vec<u8>], key: &SigningKey) -> Vec<BatchSignature> {
         debug_assert!(leaves.len() <= MAX_BATCH);
-        let (root, paths) = tree(leaves.iter().map(|bytes| leaf(bytes)).collect());
+        let (root, paths) = root_and_paths(leaves.iter().map(|bytes| leaf_hash(bytes)).collect());
         let signature = key.sign(&self.statement(&root)).to_bytes();
         paths
             .into_iter()
@@ -79,7 +79,7 @@ impl Signer {
 
     /// Signs one leaf.
     pub(crate) fn sign_one(&self, bytes: &[u8], key: &SigningKey) -> BatchSignature {
-        let signature = key.sign(&self.statement(&leaf(bytes))).to_bytes();
+        let signature = key.sign(&self.statement(&leaf_hash(bytes))).to_bytes();
         BatchSignature {
             path: [None; MAX_DEPTH],
             signature,
@@ -90,14 +90,14 @@ impl Signer {
 impl BatchSignature {
     /// Computes the root from a leaf and its Merkle path.
     pub(crate) fn signed_root(&self, signer: &Signer, bytes: &[u8]) -> SignedRoot {
-        let root = self
-            .path
-            .iter()
-            .flatten()
-            .fold(leaf(bytes), |below, sibling| match sibling.is_left {
-                true => node(&sibling.hash, &below),
-                false => node(&below, &sibling.hash),
-            });
+        let root =
+            self.path
+                .iter()
+                .flatten()
+                .fold(leaf_hash(bytes), |below, sibling| match sibling.is_left {
+                    true => node_hash(&sibling.hash, &below),
+                    false => node_hash(&below, &sibling.hash),
+                });
         SignedRoot {
             statement: signer.statement(&root),
             signature: self.signature,
@@ -113,7 +113,7 @@ impl BatchSignature {
 /// A Merkle root with its claimed signer and signature, not yet verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct SignedRoot {
-    statement: [u8; STATEMENT],
+    statement: [u8; STATEMENT_BYTES],
     signature: [u8; 64],
 }
 
@@ -125,7 +125,7 @@ impl SignedRoot {
     }
 }
 
-fn leaf(bytes: &[u8]) -> Hash {
+fn leaf_hash(bytes: &[u8]) -> Hash {
     *blake3::Hasher::new()
         .update(&[0])
         .update(bytes)
@@ -133,7 +133,7 @@ fn leaf(bytes: &[u8]) -> Hash {
         .as_bytes()
 }
 
-fn node(left: &Hash, right: &Hash) -> Hash {
+fn node_hash(left: &Hash, right: &Hash) -> Hash {
     *blake3::Hasher::new()
         .update(&[1])
         .update(left)
@@ -143,30 +143,30 @@ fn node(left: &Hash, right: &Hash) -> Hash {
 }
 
 /// Returns the Merkle root of these leaves and the path of each leaf.
-fn tree(mut level: Vec<Hash>) -> (Hash, Vec<[Option<Sibling>; MAX_DEPTH]>) {
+fn root_and_paths(mut level: Vec<Hash>) -> (Hash, Vec<[Option<Sibling>; MAX_DEPTH]>) {
     let mut paths = vec![[None; MAX_DEPTH]; level.len()];
     for depth in 0..MAX_DEPTH {
         for (number, path) in paths.iter_mut().enumerate() {
-            let own = number >> depth;
-            let Some(hash) = level.get(own ^ 1) else {
+            let position = number >> depth;
+            let Some(hash) = level.get(position ^ 1) else {
                 continue;
             };
             if let Some(free) = path.iter_mut().find(|sibling| sibling.is_none()) {
                 *free = Some(Sibling {
-                    is_left: own % 2 == 1,
+                    is_left: position % 2 == 1,
                     hash: *hash,
                 });
             }
         }
 
-        let up = |pair: &[Hash]| {
+        let parent = |pair: &[Hash]| {
             if let [left, right] = pair {
-                node(left, right)
+                node_hash(left, right)
             } else {
                 pair[0]
             }
         };
-        level = level.chunks(2).map(up).collect();
+        level = level.chunks(2).map(parent).collect();
     }
 
     (level.first().copied().unwrap_or_default(), paths)

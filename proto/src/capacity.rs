@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_begin_where_they_should() {
+    fn levels_start_at_their_thresholds() {
         use CapacityLevel::*;
         let table = [
             (0, Safe),

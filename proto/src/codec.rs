@@ -125,7 +125,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn hostile_lengths_are_refused_before_they_are_believed() {
+    fn oversized_lengths_are_rejected() {
         // Sixteen bytes that declare a vector of 2^60 entries.
         let mut bytes = (1u64 << 60).to_le_bytes().to_vec();
         bytes.extend_from_slice(&[0; 8]);

@@ -38,8 +38,8 @@ impl Promised {
         Self {
             disks: disks.clone().count(),
             disks_needed,
-            zones: zones_of(topology, disks),
-            zones_needed: zones_of(topology, row.slots.iter().copied())
+            zones: count_zones(topology, disks),
+            zones_needed: count_zones(topology, row.slots.iter().copied())
                 .min(2)
                 .min(disks_needed),
         }
@@ -51,7 +51,7 @@ impl Promised {
     }
 }
 
-fn zones_of(topology: &Topology, disks: impl Iterator<Item = DiskId>) -> usize {
+fn count_zones(topology: &Topology, disks: impl Iterator<Item = DiskId>) -> usize {
     disks
         .filter_map(|disk| topology.node_of(disk))
         .map(|node| &node.zone)

@@ -248,7 +248,7 @@ mod tests {
     #[test]
     fn only_peer_specific_errors_count_as_own_view() {
         use ErrorCode as E;
-        let passing = [
+        let transient = [
             E::NotLeader,
             E::NoQuorum,
             E::Unreachable,
@@ -257,7 +257,7 @@ mod tests {
             E::ShuttingDown,
             E::StaleRow,
         ];
-        for code in passing {
+        for code in transient {
             assert!(code.is_transient() && code.is_own_view(), "{code}");
         }
 
@@ -271,7 +271,7 @@ mod tests {
             assert!(!code.is_transient() && code.is_own_view(), "{code}");
         }
 
-        let verdicts = [
+        let definitive = [
             E::BadRequest,
             E::NotFound,
             E::AlreadyExists,
@@ -288,7 +288,7 @@ mod tests {
             E::Unsafe,
             E::ClusterFull,
         ];
-        for code in verdicts {
+        for code in definitive {
             assert!(!code.is_transient() && !code.is_own_view(), "{code}");
         }
     }

@@ -82,13 +82,13 @@ pub struct GradeCounts {
 impl GradeCounts {
     /// Adds `count` chunks of a grade.
     pub fn add(&mut self, grade: Grade, count: u64) {
-        *self.slot(grade) += count;
+        *self.count_mut(grade) += count;
     }
 
     /// Returns the number of chunks with this grade.
     pub fn get(&self, grade: Grade) -> u64 {
         let mut copy = *self;
-        *copy.slot(grade)
+        *copy.count_mut(grade)
     }
 
     /// Returns the total number of chunks.
@@ -105,7 +105,7 @@ impl GradeCounts {
             .unwrap_or(Grade::Stable)
     }
 
-    fn slot(&mut self, grade: Grade) -> &mut u64 {
+    fn count_mut(&mut self, grade: Grade) -> &mut u64 {
         match grade {
             Grade::Stable => &mut self.stable,
             Grade::Warning => &mut self.warning,

@@ -107,7 +107,7 @@ impl GrantKey {
         }
     }
 
-    fn tag(&self, to: &Actor, (file, chunk): (&FileId, &ChunkId), expires_ms: u64) -> blake3::Hash {
+    fn tag(&self, to: &Actor, file: &FileId, chunk: &ChunkId, expires_ms: u64) -> blake3::Hash {
         let mut hasher = blake3::Hasher::new_keyed(&self.secret);
         add_actor(
             hasher
@@ -122,7 +122,7 @@ impl GrantKey {
     /// Issues a grant for the first [`GRANT_CHUNKS`] of `chunks`. The caller has checked that they belong to the file.
     pub fn grant(&self, to: &Actor, file: FileId, chunks: &[ChunkId], now_ms: u64) -> Grant {
         let expires_ms = now_ms.saturating_add(GRANT_TTL_MS);
-        let tag = |chunk| self.tag(to, (&file, chunk), expires_ms).into();
+        let tag = |chunk| self.tag(to, &file, chunk, expires_ms).into();
         Grant {
             epoch: self.epoch,
             file,
@@ -148,7 +148,7 @@ impl GrantKey {
             () if pass.epoch != self.epoch => {
                 "was issued under another key, because permissions have changed"
             }
-            () if self.tag(caller, (&pass.file, chunk), pass.expires_ms) != pass.tag => {
+            () if self.tag(caller, &pass.file, chunk, pass.expires_ms) != pass.tag => {
                 "was not issued to this caller for this chunk"
             }
             () if pass.expires_ms <= now_ms => "has expired",
@@ -175,7 +175,7 @@ mod tests {
     use crate::codec;
 
     #[test]
-    fn a_pass_holds_only_for_its_caller_chunk_key_and_time() {
+    fn pass_is_bound_to_caller_chunk_key_and_time() {
         let actor = |role, name: &str| Actor {
             role,
             name: name.parse().unwrap(),

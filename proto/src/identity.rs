@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scope_allows_what_it_says_and_less() {
+    fn scope_allows_its_access_level_and_lower() {
         let blocks = BucketName::new("blocks").unwrap();
         let other = BucketName::new("other").unwrap();
         let write = scope("blocks:write");
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_of_the_audit_log_commits_to_each_of_its_parts() {
+    fn audit_hash_covers_every_field() {
         let by = Some(Actor {
             role: Role::Admin,
             name: NodeName::new("ops").unwrap(),

@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_kind_of_cid_says_which_kind_it_is() {
+    fn wrong_kind_of_cid_is_named_in_error() {
         let file = FileId([7; 32]).to_string();
         assert_eq!(
             file.parse::<ChunkId>(),
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upload_tells_when_it_began_and_sorts_by_it() {
+    fn upload_and_request_ids_sort_by_time() {
         let at = |ms| UploadId::new(ms, [7; 10]);
         assert_eq!(at(1_700_000_000_123).started_ms(), 1_700_000_000_123);
         assert!(at(1) < at(2) && at(255) < at(256));

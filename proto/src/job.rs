@@ -131,9 +131,9 @@ impl JobView {
     /// Estimates the remaining milliseconds from the rate so far. Returns `None` if the job is not running or
     /// has made no progress.
     pub fn eta(job: &Job, left: u64, now_ms: u64) -> Option<u64> {
-        let running = now_ms.saturating_sub(job.running_since_ms?) + job.ran_ms;
+        let running_ms = now_ms.saturating_sub(job.running_since_ms?) + job.ran_ms;
         let done = job.slots.checked_sub(left).filter(|done| *done > 0)?;
-        u64::try_from(u128::from(running) * u128::from(left) / u128::from(done)).ok()
+        u64::try_from(u128::from(running_ms) * u128::from(left) / u128::from(done)).ok()
     }
 }
 

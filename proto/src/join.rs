@@ -21,7 +21,7 @@ pub const JOIN_ALPN: &[u8] = b"wmall-join/1";
 pub const MAX_JOIN_MESSAGE: usize = 16 << 10;
 /// Maximum number of metadata nodes in a token.
 const MAX_ADDRESSES: usize = 8;
-const PREFIX: &str = "wmall-join-1.";
+const TOKEN_PREFIX: &str = "wmall-join-1.";
 
 /// A metadata node as it is listed in a join token.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -78,7 +78,7 @@ impl fmt::Debug for JoinToken {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// The text does not start with the token prefix.
-    #[error("not a join token; a token starts with {PREFIX}")]
+    #[error("not a join token; a token starts with {TOKEN_PREFIX}")]
     Prefix,
     /// The token is truncated or altered.
     #[error("the join token is truncated or corrupt; copy the whole token again")]
@@ -88,9 +88,9 @@ pub enum TokenError {
 impl fmt::Display for JoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut bytes = codec::encode(self);
-        let check = blake3::hash(&bytes);
-        bytes.extend_from_slice(&check.as_bytes()[..4]);
-        write!(f, "{PREFIX}{}", BASE64URL_NOPAD.encode(&bytes))
+        let checksum = blake3::hash(&bytes);
+        bytes.extend_from_slice(&checksum.as_bytes()[..4]);
+        write!(f, "{TOKEN_PREFIX}{}", BASE64URL_NOPAD.encode(&bytes))
     }
 }
 
@@ -98,7 +98,7 @@ impl FromStr for JoinToken {
     type Err = TokenError;
     fn from_str(text: &str) -> Result<Self, TokenError> {
         let text = crate::text::trim(text)
-            .strip_prefix(PREFIX)
+            .strip_prefix(TOKEN_PREFIX)
             .ok_or(TokenError::Prefix)?;
         if text.len() > MAX_JOIN_MESSAGE {
             return Err(TokenError::Damaged);
@@ -107,14 +107,16 @@ impl FromStr for JoinToken {
         let bytes = BASE64URL_NOPAD
             .decode(text.as_bytes())
             .map_err(|_| TokenError::Damaged)?;
-        let (bytes, check) = bytes.split_last_chunk::<4>().ok_or(TokenError::Damaged)?;
-        if blake3::hash(bytes).as_bytes()[..4] != *check {
+        let (bytes, checksum) = bytes.split_last_chunk::<4>().ok_or(TokenError::Damaged)?;
+        if blake3::hash(bytes).as_bytes()[..4] != *checksum {
             return Err(TokenError::Damaged);
         }
 
         let token: Self = codec::decode(bytes).map_err(|_| TokenError::Damaged)?;
-        let fine = (1..=MAX_ADDRESSES).contains(&token.metadata.len());
-        fine.then_some(token).ok_or(TokenError::Damaged)
+        let has_valid_address_count = (1..=MAX_ADDRESSES).contains(&token.metadata.len());
+        has_valid_address_count
+            .then_some(token)
+            .ok_or(TokenError::Damaged)
     }
 }
 
@@ -196,7 +198,7 @@ mod tests {
         assert_eq!(format!(" {text}\n").parse(), Ok(token()));
         assert_eq!("hello".parse::<JoinToken>(), Err(TokenError::Prefix));
 
-        for cut in PREFIX.len()..text.len() {
+        for cut in TOKEN_PREFIX.len()..text.len() {
             assert_eq!(
                 text[..cut].parse::<JoinToken>(),
                 Err(TokenError::Damaged),
@@ -204,7 +206,7 @@ mod tests {
             );
         }
 
-        for at in PREFIX.len()..text.len() {
+        for at in TOKEN_PREFIX.len()..text.len() {
             let mut other = text.clone().into_bytes();
             other[at] = if other[at] == b'A' { b'B' } else { b'A' };
             let other = String::from_utf8(other).unwrap();
@@ -220,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_not_printed() {
+    fn debug_output_omits_secret() {
         let request = JoinRequest {
             secret: [0x33; 32],
             name: NodeName::new("data-6").unwrap(),

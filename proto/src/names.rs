@@ -74,7 +74,7 @@ const HOST_RULE: &str =
 
 fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
     check_length(kind, text, 253)?;
-    let refused = |found| {
+    let invalid_character = |found| {
         Err(NameError::Character {
             kind,
             allowed: HOST_RULE,
@@ -85,23 +85,23 @@ fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
     let allowed =
         |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '_' | '.');
     if let Some(found) = text.chars().find(|&c| !allowed(c)) {
-        return refused(found);
+        return invalid_character(found);
     }
 
     // A single trailing dot is allowed and makes the name absolute.
-    let parts = || text.strip_suffix('.').unwrap_or(text).split('.');
-    if parts().any(str::is_empty) {
-        return refused('.');
+    let labels = || text.strip_suffix('.').unwrap_or(text).split('.');
+    if labels().any(str::is_empty) {
+        return invalid_character('.');
     }
-    if parts().any(|part| part.starts_with('-')) {
-        return refused('-');
+    if labels().any(|part| part.starts_with('-')) {
+        return invalid_character('-');
     }
 
-    match parts()
+    match labels()
         .next_back()
         .filter(|last| last.bytes().all(|b| b.is_ascii_digit()))
     {
-        Some(last) => refused(last.chars().next().unwrap_or('0')),
+        Some(last) => invalid_character(last.chars().next().unwrap_or('0')),
         None => Ok(()),
     }
 }
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_are_strict_and_object_names_are_free_but_for_controls() {
+    fn labels_and_object_names_are_validated() {
         assert!(NodeName::new("metadata-1").is_ok());
         assert_eq!(PoolName::new(""), Err(NameError::Empty { kind: "pool" }));
         assert!(matches!(
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_name_does_not_come_in_over_the_wire() {
+    fn decoding_rejects_invalid_name() {
         let bytes = crate::codec::encode(&"a\u{7}b".to_string());
         assert!(crate::codec::decode::<ObjectName>(&bytes).is_err());
     }

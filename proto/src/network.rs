@@ -15,7 +15,7 @@ pub const SAME_SITE: Duration = Duration::from_millis(3);
 /// Maximum number of nodes whose links are measured.
 pub const MAX_PROBED: usize = 32;
 /// Maximum number of links that a finding names.
-const MAX_NAMED: usize = 6;
+const MAX_LINKS_PER_FINDING: usize = 6;
 
 /// Measurements of the network path that a connection uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -76,20 +76,20 @@ pub struct NetworkChecks {
     /// The codes for a broken link, and for a critical site.
     pub codes: [&'static str; 2],
     service: &'static str,
-    placement: &'static str,
+    placement_advice: &'static str,
 }
 
 /// The checks of the links between metadata nodes and data nodes.
 pub const STORE_NETWORK: NetworkChecks = NetworkChecks {
     codes: ["LINK_BROKEN", "SITE_CRITICAL"],
     service: "the store",
-    placement: "use at least three sites, with one zone each and fewer than half of the metadata nodes in any",
+    placement_advice: "use at least three sites, with one zone each and fewer than half of the metadata nodes in any",
 };
 /// The checks of the links between validators.
 pub const CHAIN_NETWORK: NetworkChecks = NetworkChecks {
     codes: ["VALIDATOR_LINK_BROKEN", "CHAIN_SITE_CRITICAL"],
     service: "the chain",
-    placement: "use at least four sites, with fewer than a third of the validators in any",
+    placement_advice: "use at least four sites, with fewer than a third of the validators in any",
 };
 
 impl NetworkStatus {
@@ -114,8 +114,9 @@ impl NetworkStatus {
     fn sites(&self) -> Vec<BTreeSet<String>> {
         let mut sites: Vec<BTreeSet<String>> = Vec::new();
         let mut merge = |nodes: &[&String]| {
-            let known = sites.extract_if(.., |site| nodes.iter().any(|node| site.contains(*node)));
-            let site = known
+            let overlapping =
+                sites.extract_if(.., |site| nodes.iter().any(|node| site.contains(*node)));
+            let site = overlapping
                 .flatten()
                 .chain(nodes.iter().copied().cloned())
                 .collect();
@@ -150,10 +151,10 @@ impl NetworkStatus {
 
     /// Counts the members of `nodes` that have no broken link with `node`, including `node` itself.
     pub fn linked(&self, node: &str, nodes: &BTreeSet<String>) -> usize {
-        let broken = self.broken();
+        let broken = self.broken_pairs();
         nodes
             .iter()
-            .filter(|other| !broken.contains(&pair(node, other)))
+            .filter(|other| !broken.contains(&sorted_pair(node, other)))
             .count()
     }
 
@@ -171,25 +172,28 @@ impl NetworkStatus {
     }
 
     /// Returns the pairs of nodes whose link is broken in at least one direction.
-    fn broken(&self) -> BTreeSet<(&str, &str)> {
+    fn broken_pairs(&self) -> BTreeSet<(&str, &str)> {
         self.links
             .iter()
             .filter(|link| link.path.is_none())
-            .map(|link| pair(&link.from, &link.to))
+            .map(|link| sorted_pair(&link.from, &link.to))
             .collect()
     }
 
     /// Names the broken links, if there are any.
     pub fn describe_broken(&self) -> Option<String> {
-        let broken = self.broken();
+        let broken = self.broken_pairs();
         let mut named = Vec::from_iter(
             broken
                 .iter()
-                .take(MAX_NAMED)
+                .take(MAX_LINKS_PER_FINDING)
                 .map(|(a, b)| format!("{a} and {b}")),
         );
-        if broken.len() > MAX_NAMED {
-            named.push(format!("{} more pairs", broken.len() - MAX_NAMED));
+        if broken.len() > MAX_LINKS_PER_FINDING {
+            named.push(format!(
+                "{} more pairs",
+                broken.len() - MAX_LINKS_PER_FINDING
+            ));
         }
         (!named.is_empty()).then(|| format!("no connection between {}", named.join("; ")))
     }
@@ -207,7 +211,7 @@ impl NetworkStatus {
         let routing = "these nodes are running; check the routes and firewalls between them, for UDP in both directions";
         let failures = [
             (self.describe_broken(), routing),
-            (critical, checks.placement),
+            (critical, checks.placement_advice),
         ];
         std::iter::zip(checks.codes, failures)
             .filter_map(|(code, (what, advice))| {
@@ -223,7 +227,7 @@ impl NetworkStatus {
     }
 }
 
-fn pair<'a>(a: &'a str, b: &'a str) -> (&'a str, &'a str) {
+fn sorted_pair<'a>(a: &'a str, b: &'a str) -> (&'a str, &'a str) {
     (a.min(b), a.max(b))
 }
 
@@ -259,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_network_of_several_sites_has_critical_sites() {
+    fn critical_sites_require_multiple_sites() {
         assert_eq!(mesh("a1 a2 a3", &[]).findings(&STORE_NETWORK), []);
         assert_eq!(mesh("a1 b1 c1", &[]).findings(&STORE_NETWORK), []);
 
@@ -272,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_is_broken_in_one_direction_shrinks_the_core() {
+    fn one_way_link_failure_shrinks_core() {
         let network = mesh("a b c d", &[("b", "a")]);
         assert_eq!(
             network.findings(&CHAIN_NETWORK)[0].what,

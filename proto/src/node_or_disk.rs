@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_a_node_or_a_disk() {
+    fn parser_accepts_only_node_or_disk() {
         for text in ["data-1", "data-1/disk-2"] {
             assert_eq!(text.parse::<NodeOrDisk>().unwrap().to_string(), text);
         }

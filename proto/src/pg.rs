@@ -157,7 +157,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_chunk_lies_in_the_range_of_its_group_and_of_no_other(id: [u8; 32], bits in 0..=MAX_PG_BITS) {
+        fn chunk_is_within_its_group_range(id: [u8; 32], bits in 0..=MAX_PG_BITS) {
             let chunk = ChunkId(id);
             let pg = PgId::of(&chunk, bits);
             prop_assert!(u64::from(pg.0) < 1 << bits);

@@ -28,8 +28,8 @@ impl Range {
     /// Splits the range into [`PARTS`] equal parts by the first 64 bits of the ids. A range that is too
     /// narrow to split is returned whole.
     pub fn cut(&self) -> Vec<Self> {
-        let low = head(&self.low);
-        let high = head(&self.high);
+        let low = id_prefix(&self.low);
+        let high = id_prefix(&self.high);
         // Ids are hashes, so the first 64 bits are enough to split by. A range whose ends barely
         // differ in those bits is not worth splitting.
         let width = (high - low) / u64::from(PARTS);
@@ -37,15 +37,15 @@ impl Range {
             return vec![self.clone()];
         }
 
-        let begin = |part: u64| ChunkId(with_head(low + part * width, 0));
+        let part_start = |part: u64| ChunkId(id_with_prefix(low + part * width, 0));
         let parts = u64::from(PARTS);
         let part = |i: u64| Self {
             pool: self.pool,
-            low: if i == 0 { self.low } else { begin(i) },
+            low: if i == 0 { self.low } else { part_start(i) },
             high: if i + 1 == parts {
                 self.high
             } else {
-                ChunkId(with_head(low + (i + 1) * width - 1, 0xff))
+                ChunkId(id_with_prefix(low + (i + 1) * width - 1, 0xff))
             },
         };
         (0..parts).map(part).collect()
@@ -53,13 +53,13 @@ impl Range {
 }
 
 /// Returns the first 64 bits of `id`, big-endian.
-fn head(id: &ChunkId) -> u64 {
+fn id_prefix(id: &ChunkId) -> u64 {
     id.0.first_chunk()
         .map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
 /// Builds an id from its first 64 bits, and fills the remaining bytes with `rest`.
-fn with_head(head: u64, rest: u8) -> [u8; 32] {
+fn id_with_prefix(head: u64, rest: u8) -> [u8; 32] {
     let mut id = [rest; 32];
     id[..8].copy_from_slice(&head.to_be_bytes());
     id
@@ -124,7 +124,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_fingerprint_is_pinned() {
+    fn fingerprint_is_pinned() {
         let mut sum = RangeSum::default();
         sum.add(&ChunkId([7; 32]));
         assert_eq!(
@@ -138,10 +138,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_parts_of_a_range_are_the_range(low: u64, high: u64, id: [u8; 32]) {
+        fn cut_partitions_the_range(low: u64, high: u64, id: [u8; 32]) {
             let (low, high) = (low.min(high), low.max(high));
             let pool = PoolId(1);
-            let whole = Range { pool, low: ChunkId(with_head(low, 0)), high: ChunkId(with_head(high, 0xff)) };
+            let whole = Range { pool, low: ChunkId(id_with_prefix(low, 0)), high: ChunkId(id_with_prefix(high, 0xff)) };
 
             let parts = whole.cut();
             prop_assert_eq!(parts[0].low, whole.low);

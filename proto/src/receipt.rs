@@ -184,7 +184,7 @@ mod tests {
     fn bytes_and_signatures_are_pinned() {
         let (cluster, receipt) = sample();
         let hash = |bytes: &[u8]| crate::ids::to_hex(blake3::hash(bytes).as_bytes());
-        assert_eq!(hash(&receipt.leaf_bytes()), LEAF);
+        assert_eq!(hash(&receipt.leaf_bytes()), LEAF_HASH);
 
         let batch: Vec<Receipt> = (0..5).map(|slot| Receipt { slot, ..receipt }).collect();
         let signed = sign_together(&batch, &cluster, &key());
@@ -197,16 +197,17 @@ mod tests {
             .iter()
             .flat_map(|s| codec::encode(&s.signature))
             .collect();
-        assert_eq!(hash(&bytes), SIGNATURES);
+        assert_eq!(hash(&bytes), SIGNATURES_HASH);
     }
 
-    const LEAF: &str = "1331b6cb6f81dea03ebde0caea96417dde64dcc928187e973392c9a7ea77a4ea";
+    const LEAF_HASH: &str = "1331b6cb6f81dea03ebde0caea96417dde64dcc928187e973392c9a7ea77a4ea";
     const SIGNATURE: &str = "2b3a5857269d53f1a5320eb83239b959722d6e1d99016f107224824c96c142b9\
                              aee7a7415fb13bf0cbeb4d245fd5abcf5f48bcfdca973d3c1af3e67e551d2504";
-    const SIGNATURES: &str = "8d6adbd59787513cce5322ac3baac0a0dfe313f3ac0a2b6f90a408a7f490f241";
+    const SIGNATURES_HASH: &str =
+        "8d6adbd59787513cce5322ac3baac0a0dfe313f3ac0a2b6f90a408a7f490f241";
 
     #[test]
-    fn every_field_is_under_the_signature() {
+    fn signature_covers_every_field() {
         let (cluster, receipt) = sample();
         let public = VerificationKey::from(&key());
         let changes: [fn(&mut Receipt); 9] = [
@@ -280,9 +281,9 @@ mod tests {
                 }
             }
 
-            let mut of_another = one.clone();
-            of_another.signature = signed[(number + 1) % signed.len()].signature;
-            assert_eq!(of_another.verify(&cluster, &public), Err(BadReceipt));
+            let mut with_wrong_path = one.clone();
+            with_wrong_path.signature = signed[(number + 1) % signed.len()].signature;
+            assert_eq!(with_wrong_path.verify(&cluster, &public), Err(BadReceipt));
         }
     }
 
@@ -315,7 +316,7 @@ mod tests {
 
     /// Uses the maximum number of chunks per commit, each with the maximum number of pieces.
     #[test]
-    fn the_largest_commit_fits_in_a_message() {
+    fn largest_commit_fits_in_a_message() {
         let (cluster, receipt) = sample();
         let alone = receipt.sign(&cluster, &key()).into_proof();
         let together = sign_together(&[receipt; MAX_BATCH], &cluster, &key())[0]

@@ -108,7 +108,7 @@ pub const LIFECYCLE_TEXT: u32 = 8;
 pub const INSIGHT: u32 = 8;
 
 /// Oldest feature level that this release supports.
-const OLDEST: u32 = 1;
+const OLDEST_LEVEL: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;
 
 /// The release that a process runs, and the feature levels that it supports.
@@ -131,7 +131,7 @@ impl Release {
         let version = env!("CARGO_PKG_VERSION").to_string();
         Self {
             version,
-            oldest_level: OLDEST,
+            oldest_level: OLDEST_LEVEL,
             newest_level: newest(),
         }
     }
@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_follow_each_other_and_a_release_runs_at_those_that_it_knows() {
+    fn levels_are_consecutive_and_range_checked() {
         assert!(
             LEVELS
                 .iter()
@@ -224,18 +224,18 @@ mod tests {
             oldest_level: 2,
             newest_level: 4,
         };
-        let judge = |level| {
+        let check = |level| {
             release
                 .check(&"data-1", level)
                 .map_err(|error| (error.code, error.hint))
         };
 
-        assert_eq!((judge(2), judge(4)), (Ok(()), Ok(())));
+        assert_eq!((check(2), check(4)), (Ok(()), Ok(())));
         assert!(
-            judge(5).is_err_and(
+            check(5).is_err_and(
                 |(code, hint)| code == ErrorCode::OtherRelease && hint.contains("later")
             )
         );
-        assert!(judge(1).is_err_and(|(_, hint)| hint.contains("earlier")));
+        assert!(check(1).is_err_and(|(_, hint)| hint.contains("earlier")));
     }
 }

@@ -55,7 +55,7 @@ impl Scheme {
     /// Fails with [`SchemeError::OutOfBounds`] unless the scheme has 1 to [`MAX_COPIES`] replicas, or at most
     /// [`MAX_WIDTH`] shards with at least one data and one parity shard.
     pub fn validate(self) -> Result<Self, SchemeError> {
-        let fine = match self {
+        let is_supported = match self {
             Self::Replicated { copies } => (1..=MAX_COPIES).contains(&copies),
             Self::ReedSolomon { data, parity } => {
                 data >= 1
@@ -64,7 +64,7 @@ impl Scheme {
             }
         };
 
-        if fine {
+        if is_supported {
             Ok(self)
         } else {
             Err(SchemeError::OutOfBounds(self))

@@ -70,12 +70,12 @@ impl Bounds {
             return Err(Refusal::Own);
         }
 
-        let open = if own <= self.first {
+        let usable_capacity = if own <= self.first {
             self.room
         } else {
             self.room.saturating_sub(self.kept)
         };
-        if standing.room.saturating_add(amount) <= open {
+        if standing.room.saturating_add(amount) <= usable_capacity {
             return Ok(ShareKind::Room);
         }
 
@@ -106,10 +106,10 @@ impl Taken {
 #[derive(Debug)]
 pub struct Ledger<K> {
     bounds: Bounds,
-    all: Taken,
+    total_usage: Taken,
     /// Usage per principal. Principals with no usage are removed, so `room` and `reserve` bound the map's
     /// size.
-    holders: BTreeMap<K, u64>,
+    usage_by_principal: BTreeMap<K, u64>,
 }
 
 impl<K: Ord + Clone> Ledger<K> {
@@ -117,25 +117,25 @@ impl<K: Ord + Clone> Ledger<K> {
     pub fn new(bounds: Bounds) -> Self {
         Self {
             bounds,
-            all: Taken::default(),
-            holders: BTreeMap::new(),
+            total_usage: Taken::default(),
+            usage_by_principal: BTreeMap::new(),
         }
     }
 
     /// Returns the current usage of `who` and of all principals.
     pub fn standing(&self, who: &K) -> Standing {
-        let own = self.holders.get(who).copied().unwrap_or(0);
+        let own = self.usage_by_principal.get(who).copied().unwrap_or(0);
         Standing {
             own,
-            room: self.all.room,
-            reserve: self.all.reserve,
+            room: self.total_usage.room,
+            reserve: self.total_usage.reserve,
         }
     }
 
     /// Returns the total usage and the total capacity, both including the reserve.
     pub fn filled(&self) -> (u64, u64) {
         (
-            self.all.total(),
+            self.total_usage.total(),
             self.bounds.room.saturating_add(self.bounds.reserve),
         )
     }
@@ -173,22 +173,22 @@ impl<K: Ord + Clone> Ledger<K> {
     }
 
     fn record(&mut self, who: &K, taken: Taken) {
-        self.all.room = self.all.room.saturating_add(taken.room);
-        self.all.reserve = self.all.reserve.saturating_add(taken.reserve);
+        self.total_usage.room = self.total_usage.room.saturating_add(taken.room);
+        self.total_usage.reserve = self.total_usage.reserve.saturating_add(taken.reserve);
         if taken.total() > 0 {
-            *self.holders.entry(who.clone()).or_insert(0) += taken.total();
+            *self.usage_by_principal.entry(who.clone()).or_insert(0) += taken.total();
         }
     }
 
     /// Releases an allocation.
     pub fn give(&mut self, who: &K, taken: Taken) {
-        lower(&mut self.all.room, taken.room);
-        lower(&mut self.all.reserve, taken.reserve);
+        lower(&mut self.total_usage.room, taken.room);
+        lower(&mut self.total_usage.reserve, taken.reserve);
 
-        if let Some(own) = self.holders.get_mut(who) {
+        if let Some(own) = self.usage_by_principal.get_mut(who) {
             lower(own, taken.total());
             if *own == 0 {
-                self.holders.remove(who);
+                self.usage_by_principal.remove(who);
             }
         }
     }
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn admission_by_exact_numbers() {
+    fn admission_respects_exact_limits() {
         assert_eq!(admit(0, 0, 0, false, 60), Ok(ShareKind::Room));
         assert_eq!(admit(0, 0, 0, false, 61), Err(Refusal::Own));
         assert_eq!(
@@ -252,7 +252,7 @@ mod tests {
         /// Whatever other principals do, a new principal can allocate `first` and the reserve stays free,
         /// provided that there are fewer than `kept / first` other principals.
         #[test]
-        fn heavy_users_cannot_starve_newcomers_or_use_the_reserve(
+        fn heavy_users_cannot_starve_others(
             acts in proptest::collection::vec((0u8..2, 1u64..70, any::<bool>()), 1..200),
         ) {
             let mut ledger = Ledger::new(BOUNDS);
@@ -280,7 +280,7 @@ mod tests {
                 ledger.give(&who, back);
             }
             prop_assert_eq!(ledger.standing(&0), Standing::default());
-            prop_assert!(ledger.holders.is_empty());
+            prop_assert!(ledger.usage_by_principal.is_empty());
         }
     }
 }

@@ -43,7 +43,7 @@ mod tests {
     use crate::{FileId, Incarnation};
 
     #[test]
-    fn every_encoding_with_a_mark_decodes_alike() {
+    fn utf8_and_utf16_decode_to_same_text() {
         for bytes in [
             &b"k\xc3\xa9"[..],
             b"\xef\xbb\xbfk\xc3\xa9",

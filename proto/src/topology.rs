@@ -209,19 +209,19 @@ impl Topology {
     /// Applies a delta. Returns false and leaves the map unchanged if the delta is for another version or
     /// refers to unknown placement groups.
     pub fn change(&mut self, changes: TopologyDelta) -> bool {
-        let has = |(pool, pg): &PgKey| {
+        let has_group = |(pool, pg): &PgKey| {
             self.pools
                 .get(pool)
                 .is_some_and(|t| t.rows.len() > pg.0 as usize)
         };
-        if changes.base != self.version || !changes.rows.iter().all(|(group, _)| has(group)) {
+        if changes.base != self.version || !changes.rows.iter().all(|(group, _)| has_group(group)) {
             return false;
         }
 
         for ((pool, pg), row) in changes.rows {
             let table = self.pools.get_mut(&pool);
-            if let Some(there) = table.and_then(|t| t.rows.get_mut(pg.0 as usize)) {
-                *there = row;
+            if let Some(current_row) = table.and_then(|t| t.rows.get_mut(pg.0 as usize)) {
+                *current_row = row;
             }
         }
 
@@ -326,17 +326,17 @@ mod tests {
     use crate::rpc::{HeartbeatReply, Response, TopologyReply};
     use crate::{Role, RpcError};
 
-    fn name(i: usize) -> NodeName {
+    fn longest_name(i: usize) -> NodeName {
         NodeName::new(format!("{i:063}")).unwrap()
     }
 
     /// Builds the largest possible map with replica sets of `width` slots: longest names, all optional values
     /// set, all slots dirty.
-    fn largest(width: usize) -> Topology {
+    fn largest_map(width: usize) -> Topology {
         let mut map = Topology::empty();
         map.version = u64::MAX;
 
-        let mut left = MAX_ROWS_BYTES / row_bytes(width);
+        let mut rows_left = MAX_ROWS_BYTES / row_bytes(width);
         let mut moving = MAX_MOVING;
         let pool_named = |id: u16, pg_bits: u8| Pool {
             id: PoolId(id),
@@ -347,9 +347,9 @@ mod tests {
             pg_bits,
         };
 
-        while left > 0 {
-            let bits = left.ilog2().min(u32::from(crate::pg::MAX_PG_BITS)) as u8;
-            left -= 1 << bits;
+        while rows_left > 0 {
+            let bits = rows_left.ilog2().min(u32::from(crate::pg::MAX_PG_BITS)) as u8;
+            rows_left -= 1 << bits;
 
             let row = |_| {
                 let mut row = PgRow::new(vec![DiskId(1); width]);
@@ -380,19 +380,19 @@ mod tests {
             let zone = ZoneName::new(format!("{i:063}")).unwrap();
             let address: Address = format!("{i:0253}:65535").replace('0', "a").parse().unwrap();
             let info = NodeInfo {
-                name: name(i),
+                name: longest_name(i),
                 zone: zone.clone(),
                 address,
                 waiting_zone: Some(zone),
                 maintenance_until_ms: Some(u64::MAX),
             };
-            map.nodes.insert(name(i), info);
+            map.nodes.insert(longest_name(i), info);
 
             let id = DiskId(i as u32);
             let disk = DiskInfo {
                 id,
-                node: name(i),
-                name: name(i).to_string(),
+                node: longest_name(i),
+                name: longest_name(i).to_string(),
                 weight: u32::MAX,
                 max_bytes: u64::MAX,
                 incarnation: Incarnation([255; 16]),
@@ -411,7 +411,7 @@ mod tests {
         let revoked = |i| Revocation {
             actor: Actor {
                 role: Role::Data,
-                name: name(i),
+                name: longest_name(i),
             },
             before: u64::MAX,
             at_ms: u64::MAX,
@@ -422,9 +422,9 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_map_there_may_be_travels_in_one_message() {
+    fn largest_map_fits_in_a_message() {
         for width in [1, 3, 6, 20] {
-            let map = largest(width);
+            let map = largest_map(width);
             let encoded = EncodedMap::of(&map);
             let suspects = Some(map.nodes.keys().cloned().collect());
             let reply = HeartbeatReply {
@@ -449,8 +449,8 @@ mod tests {
                 bytes.len()
             );
 
-            let back: Result<Response, RpcError> = codec::decode(&bytes).unwrap();
-            let Ok(Response::Heartbeat(reply)) = back else {
+            let decoded: Result<Response, RpcError> = codec::decode(&bytes).unwrap();
+            let Ok(Response::Heartbeat(reply)) = decoded else {
                 panic!("another answer")
             };
             assert_eq!(reply.topology.topology.unwrap().decode().unwrap(), map);

@@ -31,7 +31,9 @@ pub type Tags = BTreeMap<String, String>;
 /// Fails with `OutOfBounds` if a limit is exceeded, a key is empty, or a tag contains a control
 /// character.
 pub fn check_tags(tags: &Tags, limit: usize) -> Result<(), RpcError> {
-    let fits = |text: &str, most| text.chars().count() <= most && !text.contains(char::is_control);
+    let fits = |text: &str, max_chars| {
+        text.chars().count() <= max_chars && !text.contains(char::is_control)
+    };
     if tags.len() <= limit
         && tags
             .iter()
@@ -141,7 +143,7 @@ impl ObjectLock {
             .modified_ms
             .saturating_add(rules.retention_ms)
             .min(KEPT_MS);
-        let of_bucket = (rules.retention_ms > 0).then_some(Retention {
+        let bucket_retention = (rules.retention_ms > 0).then_some(Retention {
             mode: LockMode::Compliance,
             until_ms,
         });
@@ -150,7 +152,7 @@ impl ObjectLock {
             retention: self
                 .retention
                 .into_iter()
-                .chain(of_bucket)
+                .chain(bucket_retention)
                 .max_by_key(|one| one.until_ms),
             ..self
         }

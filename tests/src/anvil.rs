@@ -6,16 +6,16 @@ use std::process::{Child, Command, Stdio};
 use crate::repository;
 
 /// A process that is killed on drop.
-pub struct Running(pub Child);
+pub struct KillOnDrop(pub Child);
 
-impl Drop for Running {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill().and_then(|()| self.0.wait());
     }
 }
 
 /// Starts anvil, and returns its URL. It mines a block for each transaction, and a block is final 16 blocks later.
-pub fn start() -> (Running, String) {
+pub fn start() -> (KillOnDrop, String) {
     let mut anvil = Command::new(repository().join("client/contracts/node_modules/.bin/anvil"));
     anvil
         .args([
@@ -27,7 +27,7 @@ pub fn start() -> (Running, String) {
             "8",
         ])
         .stdout(Stdio::piped());
-    let mut anvil = Running(anvil.spawn().expect("`make sdk-tools` installs anvil"));
+    let mut anvil = KillOnDrop(anvil.spawn().expect("`make sdk-tools` installs anvil"));
 
     let mut lines = BufReader::new(anvil.0.stdout.take().unwrap())
         .lines()

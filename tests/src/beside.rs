@@ -7,18 +7,22 @@ use std::time::Duration;
 use crate::{binary, wmall};
 
 /// Time limit for a validator to exit.
-const LIMIT: Duration = Duration::from_secs(180);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A validator or gateway process that is killed on drop, unless it has already exited.
-pub struct Beside {
+pub struct ExtraNode {
     child: Child,
     log: PathBuf,
 }
 
-impl Beside {
+impl ExtraNode {
     /// Initializes and starts a validator from a copy of the configuration `other`, with its own port and no
     /// RPC or operations endpoint. `change` may edit the copy before it is written to `config`.
-    pub fn like(other: &Path, config: &Path, change: impl FnOnce(&mut toml::Table)) -> Self {
+    pub fn from_template(
+        other: &Path,
+        config: &Path,
+        change: impl FnOnce(&mut toml::Table),
+    ) -> Self {
         let mut raw: toml::Table = std::fs::read_to_string(other).unwrap().parse().unwrap();
         ["rpc", "ops"]
             .iter()
@@ -91,14 +95,14 @@ impl Beside {
     }
 
     /// Returns whether the validator has exited.
-    pub fn has_ended(&mut self) -> bool {
+    pub fn has_exited(&mut self) -> bool {
         self.child.try_wait().unwrap().is_some()
     }
 
     /// Waits for the validator to exit and returns its exit code.
-    pub fn code(&mut self) -> i32 {
+    pub fn wait_for_exit_code(&mut self) -> i32 {
         assert!(
-            crate::poll(LIMIT, &mut || self.has_ended()),
+            crate::poll(EXIT_TIMEOUT, &mut || self.has_exited()),
             "it runs on: {}",
             self.log()
         );
@@ -106,7 +110,7 @@ impl Beside {
     }
 }
 
-impl Drop for Beside {
+impl Drop for ExtraNode {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

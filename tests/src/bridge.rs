@@ -31,7 +31,7 @@ pub(crate) fn run(command: &str) -> Result<(), String> {
     }
 }
 
-pub(crate) fn must(command: &str) {
+pub(crate) fn run_or_panic(command: &str) {
     run(command).unwrap_or_else(|e| panic!("{e}"));
 }
 
@@ -45,22 +45,22 @@ impl Bridge {
 
         let bridge = this.name();
         // Fix the MAC address, which a bridge would otherwise change as ports are added and removed.
-        must(&format!(
+        run_or_panic(&format!(
             "ip link add {bridge} address 02:00:00:00:00:01 type bridge mcast_snooping 0"
         ));
         this.add_addresses("ip", &bridge, 1);
-        must(&format!("ip link set {bridge} up"));
+        run_or_panic(&format!("ip link set {bridge} up"));
 
         for machine in 1..=machines {
-            let space = this.space(machine);
-            let cable = this.cable(machine);
-            must(&format!("ip netns add {space}"));
-            must(&format!(
+            let space = this.namespace(machine);
+            let cable = this.veth(machine);
+            run_or_panic(&format!("ip netns add {space}"));
+            run_or_panic(&format!(
                 "ip link add {cable} type veth peer name eth0 netns {space}"
             ));
-            must(&format!("ip link set {cable} master {bridge} up"));
-            must(&format!("ip -n {space} link set eth0 up"));
-            must(&format!("ip -n {space} link set lo up"));
+            run_or_panic(&format!("ip link set {cable} master {bridge} up"));
+            run_or_panic(&format!("ip -n {space} link set eth0 up"));
+            run_or_panic(&format!("ip -n {space} link set lo up"));
             this.renumber(machine, 10 + machine);
         }
 
@@ -71,11 +71,11 @@ impl Bridge {
         format!("wm{}", self.id)
     }
 
-    fn space(&self, machine: usize) -> String {
+    fn namespace(&self, machine: usize) -> String {
         format!("{}-{machine}", self.name())
     }
 
-    fn cable(&self, machine: usize) -> String {
+    fn veth(&self, machine: usize) -> String {
         format!("{}v{machine}", self.name())
     }
 
@@ -90,8 +90,8 @@ impl Bridge {
     }
 
     fn add_addresses(&self, ip: &str, device: &str, host: usize) {
-        must(&format!("{ip} addr add {}/24 dev {device}", self.v4(host)));
-        must(&format!(
+        run_or_panic(&format!("{ip} addr add {}/24 dev {device}", self.v4(host)));
+        run_or_panic(&format!(
             "{ip} addr add {}/64 dev {device} nodad",
             self.v6(host)
         ));
@@ -99,8 +99,8 @@ impl Bridge {
 
     /// Replaces a machine's addresses with those of host number `host`.
     pub fn renumber(&self, machine: usize, host: usize) {
-        let ip = format!("ip -n {}", self.space(machine));
-        must(&format!("{ip} addr flush dev eth0 scope global"));
+        let ip = format!("ip -n {}", self.namespace(machine));
+        run_or_panic(&format!("{ip} addr flush dev eth0 scope global"));
         self.add_addresses(&ip, "eth0", host);
     }
 
@@ -109,21 +109,21 @@ impl Bridge {
     pub fn command(&self, machine: usize, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("ip");
         command
-            .args(["netns", "exec", &self.space(machine)])
+            .args(["netns", "exec", &self.namespace(machine)])
             .arg(program);
         command
     }
 
     /// Disconnects a machine by taking its link down.
     pub fn unplug(&self, machine: usize) {
-        must(&format!("ip link set {} down", self.cable(machine)));
+        run_or_panic(&format!("ip link set {} down", self.veth(machine)));
     }
 
     /// Drops all packets from machine `from` to the initial IPv4 address of machine `to`.
     pub fn block(&self, from: usize, to: usize) {
-        must(&format!(
+        run_or_panic(&format!(
             "ip -n {} route add blackhole {}/32",
-            self.space(from),
+            self.namespace(from),
             self.v4(10 + to)
         ));
     }
@@ -131,10 +131,10 @@ impl Bridge {
     /// Undoes every `unplug` and `block`.
     pub fn heal(&self) {
         for machine in 1..=self.machines {
-            must(&format!("ip link set {} up", self.cable(machine)));
-            must(&format!(
+            run_or_panic(&format!("ip link set {} up", self.veth(machine)));
+            run_or_panic(&format!(
                 "ip -n {} route flush type blackhole",
-                self.space(machine)
+                self.namespace(machine)
             ));
         }
     }
@@ -143,7 +143,7 @@ impl Bridge {
 impl Drop for Bridge {
     fn drop(&mut self) {
         for machine in 1..=self.machines {
-            let _ = run(&format!("ip netns del {}", self.space(machine)));
+            let _ = run(&format!("ip netns del {}", self.namespace(machine)));
         }
         let _ = run(&format!("ip link del {}", self.name()));
     }

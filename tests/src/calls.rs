@@ -34,7 +34,7 @@ fn release() -> Release {
 }
 
 /// Returns one minimal request of every kind, with IDs stamped `now_ms`.
-pub fn one_of_each(now_ms: u64) -> Vec<Request> {
+pub fn sample_requests(now_ms: u64) -> Vec<Request> {
     let pool = PoolId(1);
     let chunk = ChunkId([0; 32]);
     let disk = DiskId(1);
@@ -244,7 +244,7 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
 }
 
 /// Returns one minimal response of every kind.
-pub fn an_answer_of_each() -> Vec<Response> {
+pub fn sample_responses() -> Vec<Response> {
     let pool = PoolId(1);
     let chunk = ChunkId([1; 32]);
     let disk = DiskId(1);

@@ -7,7 +7,7 @@ use crate::{Cluster, http_get};
 /// Returns the files that match a Perl pattern of bytes, relative to the devnet. The search covers the nodes' directories
 /// and logs, their metrics, and a backup of the metadata.
 pub fn files_with(cluster: &Cluster, pattern: &str) -> Vec<String> {
-    let reports = cluster.folder().join("reports");
+    let reports = cluster.devnet_dir().join("reports");
     let _ = std::fs::remove_dir_all(&reports);
     std::fs::create_dir(&reports).unwrap();
 
@@ -24,7 +24,7 @@ pub fn files_with(cluster: &Cluster, pattern: &str) -> Vec<String> {
         "devnet",
         "status",
         "--dir",
-        cluster.folder().to_str().unwrap(),
+        cluster.devnet_dir().to_str().unwrap(),
     ]);
     for node in serde_json::from_slice::<Vec<serde_json::Value>>(&status.stdout).unwrap() {
         if node["running"] == true {
@@ -34,7 +34,7 @@ pub fn files_with(cluster: &Cluster, pattern: &str) -> Vec<String> {
     }
 
     let mut grep = Command::new("grep");
-    grep.current_dir(cluster.folder())
+    grep.current_dir(cluster.devnet_dir())
         .env("LC_ALL", "C")
         .args(["-rlsaP", "-D", "skip", pattern, "nodes", "logs", "reports"]);
     String::from_utf8(grep.output().unwrap().stdout)

@@ -13,7 +13,7 @@ use wmall_ledger::{Body, Unsigned, encode};
 use crate::{Cluster, wait_until};
 
 /// Time limit for a transaction, and for the chain to stall or resume.
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A source of transactions, each from a new account.
 pub struct ChainUsers<'a> {
@@ -22,7 +22,7 @@ pub struct ChainUsers<'a> {
     runtime: Runtime,
 }
 
-fn body() -> Body {
+fn sample_body() -> Body {
     Record {
         topic: "t".into(),
         data: vec![1],
@@ -44,7 +44,7 @@ impl<'a> ChainUsers<'a> {
 
         Self {
             cluster,
-            client: ChainClient::new(&config, LIMIT).unwrap(),
+            client: ChainClient::new(&config, TIMEOUT).unwrap(),
             runtime,
         }
     }
@@ -53,7 +53,13 @@ impl<'a> ChainUsers<'a> {
     pub fn submit(&self) {
         let key = KeyFile::generate().unwrap();
         let until = wmall_runtime::clock::now_ms() + 600_000;
-        let unsigned = Unsigned::new(&self.client.genesis().id(), key.account(), 0, until, body());
+        let unsigned = Unsigned::new(
+            &self.client.genesis().id(),
+            key.account(),
+            0,
+            until,
+            sample_body(),
+        );
         self.cluster
             .observe(|observer| observer.watch_transaction(unsigned.id().into()));
 
@@ -73,16 +79,19 @@ impl<'a> ChainUsers<'a> {
     pub fn act(&self) -> u64 {
         let done = self
             .runtime
-            .block_on(self.client.act(&KeyFile::generate().unwrap(), body()))
+            .block_on(
+                self.client
+                    .act(&KeyFile::generate().unwrap(), sample_body()),
+            )
             .unwrap();
         done.header.sequence.0
     }
 
     /// Submits transactions until all validators stall on the archive and report an archive error. Returns
     /// the chain's status.
-    pub fn fill_until_the_chain_waits(&self) -> Value {
+    pub fn submit_until_stalled(&self) -> Value {
         let mut last = Value::Null;
-        wait_until("the chain waits", LIMIT, || {
+        wait_until("the chain waits", TIMEOUT, || {
             self.submit();
             last = self.cluster.json_any(&["chain", "status"]);
             let all = last["validators"].as_array().unwrap();

@@ -38,13 +38,13 @@ impl Collector {
         let address = format!("http://{}", listener.local_addr().unwrap());
         let spans = Arc::new(Mutex::new(Vec::new()));
 
-        let kept = spans.clone();
+        let received = spans.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming() {
                 let stream = stream.unwrap();
-                let kept = kept.clone();
+                let received = received.clone();
                 // A truncated request is ignored: it means that its sender was killed at the end of the test.
-                std::thread::spawn(move || while answer(&stream, &kept).is_some() {});
+                std::thread::spawn(move || while serve_request(&stream, &received).is_some() {});
             }
         });
 
@@ -63,7 +63,7 @@ impl Collector {
 }
 
 /// Handles one request on a connection. Returns `None` once the connection is closed.
-fn answer(mut stream: &TcpStream, kept: &Mutex<Vec<Span>>) -> Option<()> {
+fn serve_request(mut stream: &TcpStream, received: &Mutex<Vec<Span>>) -> Option<()> {
     let mut reader = BufReader::new(stream);
     let mut length = 0;
     loop {
@@ -81,9 +81,10 @@ fn answer(mut stream: &TcpStream, kept: &Mutex<Vec<Span>>) -> Option<()> {
 
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
-    kept.lock()
+    received
+        .lock()
         .unwrap()
-        .extend(read(&serde_json::from_slice(&body).unwrap()));
+        .extend(parse_spans(&serde_json::from_slice(&body).unwrap()));
 
     stream
         .write_all(
@@ -92,7 +93,7 @@ fn answer(mut stream: &TcpStream, kept: &Mutex<Vec<Span>>) -> Option<()> {
         .ok()
 }
 
-fn read(body: &Value) -> Vec<Span> {
+fn parse_spans(body: &Value) -> Vec<Span> {
     let each = |value: &Value, name: &str| value[name].as_array().cloned().unwrap_or_default();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
     // OTLP encodes 64-bit integers as JSON strings.

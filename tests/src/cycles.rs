@@ -15,7 +15,7 @@ const PARALLEL: u64 = 6;
 
 /// The values that an object may have: a content seed, or `None` if absent. There are several after
 /// an interrupted command.
-type Possible = Vec<Option<u64>>;
+type PossibleValues = Vec<Option<u64>>;
 
 /// A small seeded generator, so that runs are reproducible apart from process timing.
 struct Rng(u64);
@@ -36,12 +36,12 @@ pub struct Tally {
     /// Commands that were acknowledged.
     pub acknowledged: u64,
     /// Commands that were interrupted, with an unknown outcome.
-    pub cut: u64,
+    pub interrupted: u64,
     /// Small files that were acknowledged to a client that sends batches.
     pub batched: u64,
 }
 
-enum Deed {
+enum Operation {
     /// A put, with the seed of its content.
     Put(u64),
     Remove,
@@ -49,9 +49,9 @@ enum Deed {
     Get(String),
 }
 
-struct Running {
+struct RunningCommand {
     name: u64,
-    deed: Deed,
+    operation: Operation,
     child: Child,
 }
 
@@ -73,7 +73,7 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
     cluster.run(&["bucket", "create", "small"]);
 
-    let mut world: BTreeMap<u64, Possible> = (0..NAMES).map(|n| (n, vec![None])).collect();
+    let mut model: BTreeMap<u64, PossibleValues> = (0..NAMES).map(|n| (n, vec![None])).collect();
     let mut rng = Rng(seed);
     let mut tally = Tally::default();
     // A busy machine writes less per round, so it may need extra rounds before a segment is compacted.
@@ -85,7 +85,7 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     };
 
     for round in (0..3 * rounds).take_while(|round| *round < rounds || !is_compacted()) {
-        let running = start_some(&cluster, &mut rng, round, &world);
+        let running = start_commands(&cluster, &mut rng, round, &model);
         let batches = BatchLoad::start(&cluster, "small", round);
         std::thread::sleep(Duration::from_millis(rng.roll(900)));
 
@@ -99,12 +99,17 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
             .for_each(|node| cluster.devnet("start", node, &[]));
 
         // Some commands retry across the restart and succeed, which counts like any other success.
-        for Running { name, deed, child } in running {
+        for RunningCommand {
+            name,
+            operation: deed,
+            child,
+        } in running
+        {
             let output = child.wait_with_output().unwrap();
-            let possible = world.get_mut(&name).unwrap();
+            let possible = model.get_mut(&name).unwrap();
             match deed {
-                Deed::Get(out) => check_get(&output, &out, possible),
-                _ => note(possible, &deed, &output, &mut tally),
+                Operation::Get(out) => check_get(&output, &out, possible),
+                _ => record_outcome(possible, &deed, &output, &mut tally),
             }
         }
 
@@ -116,78 +121,87 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
                 .all(|n| n["state"] == "up" && n["silent_ms"].is_number())
         });
         tally.batched += batches.check();
-        for (name, possible) in &mut world {
+        for (name, possible) in &mut model {
             *possible = vec![observe(&cluster, *name, possible)];
         }
     }
 
-    check_the_end(&cluster, &world);
+    check_final_state(&cluster, &model);
     tally
 }
 
 /// Starts `PARALLEL` random puts, gets and removals.
-fn start_some(
+fn start_commands(
     cluster: &Cluster,
     rng: &mut Rng,
     round: u64,
-    world: &BTreeMap<u64, Possible>,
-) -> Vec<Running> {
+    model: &BTreeMap<u64, PossibleValues>,
+) -> Vec<RunningCommand> {
     let first = rng.roll(NAMES);
     let mut running = Vec::new();
     for i in 0..PARALLEL {
         // Use distinct names, so that each command's effect can be identified.
         let name = (first + i) % NAMES;
-        let place = format!("b/{name}");
-        let there = world[&name] != [None];
-        let deed = match rng.roll(6) {
-            0 | 1 if there => Deed::Remove,
-            2 if there => Deed::Get(cluster.path(&format!("got-{round}-{i}"))),
-            _ => Deed::Put(round * 100 + i),
+        let object = format!("b/{name}");
+        let exists = model[&name] != [None];
+        let operation = match rng.roll(6) {
+            0 | 1 if exists => Operation::Remove,
+            2 if exists => Operation::Get(cluster.path(&format!("got-{round}-{i}"))),
+            _ => Operation::Put(round * 100 + i),
         };
 
-        let child = match &deed {
-            Deed::Put(seed) => {
+        let child = match &operation {
+            Operation::Put(seed) => {
                 let file = cluster.write(&format!("in-{i}"), &content(*seed));
                 cluster.spawn(&[
                     "--timeout",
                     "2s",
                     "put",
                     &file,
-                    &place,
+                    &object,
                     "--chunk-size",
                     "256K",
                 ])
             }
-            Deed::Remove => cluster.spawn(&["--timeout", "2s", "rm", &place]),
-            Deed::Get(out) => cluster.spawn(&["--timeout", "5s", "get", &place, "-O", out]),
+            Operation::Remove => cluster.spawn(&["--timeout", "2s", "rm", &object]),
+            Operation::Get(out) => cluster.spawn(&["--timeout", "5s", "get", &object, "-O", out]),
         };
-        running.push(Running { name, deed, child });
+        running.push(RunningCommand {
+            name,
+            operation,
+            child,
+        });
     }
 
     running
 }
 
 /// Updates an object's possible values from the outcome of a command.
-fn note(possible: &mut Possible, deed: &Deed, output: &Output, tally: &mut Tally) {
-    let after = match deed {
-        Deed::Put(seed) => Some(*seed),
-        Deed::Remove => None,
-        Deed::Get(_) => return,
+fn record_outcome(
+    possible: &mut PossibleValues,
+    operation: &Operation,
+    output: &Output,
+    tally: &mut Tally,
+) {
+    let after = match operation {
+        Operation::Put(seed) => Some(*seed),
+        Operation::Remove => None,
+        Operation::Get(_) => return,
     };
 
     if output.status.success() {
         tally.acknowledged += 1;
         *possible = vec![after];
     } else {
-        tally.cut += 1;
+        tally.interrupted += 1;
         possible.push(after);
     }
 }
 
 /// Checks a get. A failure must have an error code that indicates an interruption. A success must return the
 /// object's content, since no other command touches it in that round.
-fn check_get(output: &Output, out: &str, possible: &Possible) {
-    const CUT_OFF: [&str; 6] = [
+fn check_get(output: &Output, out: &str, possible: &PossibleValues) {
+    const INTERRUPTION_CODES: [&str; 6] = [
         "unreachable",
         "no_quorum",
         "timeout",
@@ -199,7 +213,7 @@ fn check_get(output: &Output, out: &str, possible: &Possible) {
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
-            CUT_OFF
+            INTERRUPTION_CODES
                 .iter()
                 .any(|code| stderr.contains(&format!("error[{code}]"))),
             "{stderr}"
@@ -219,7 +233,7 @@ fn check_get(output: &Output, out: &str, possible: &Possible) {
 }
 
 /// Reads an object's current value, and asserts that it is one of the possible ones.
-fn observe(cluster: &Cluster, name: u64, possible: &Possible) -> Option<u64> {
+fn observe(cluster: &Cluster, name: u64, possible: &PossibleValues) -> Option<u64> {
     let config = cluster.config();
     let out = cluster.path("observed");
     let output = wmall(&[
@@ -252,7 +266,7 @@ fn observe(cluster: &Cluster, name: u64, possible: &Possible) -> Option<u64> {
 
 /// Checks the final state after all grace periods: counters match a recount, every piece is in place, and
 /// nothing remains of removed objects.
-fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
+fn check_final_state(cluster: &Cluster, model: &BTreeMap<u64, PossibleValues>) {
     cluster.wait_status(
         "all is stable and nothing is left over",
         Duration::from_secs(120),
@@ -293,16 +307,16 @@ fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
         "nothing was compacted"
     );
 
-    let there: Vec<u64> = world
+    let existing: Vec<u64> = model
         .iter()
         .filter(|(_, p)| p[0].is_some())
         .map(|(n, _)| *n)
         .collect();
     assert_eq!(
         cluster.json(&["bucket", "show", "b"])[0]["objects"],
-        there.len()
+        existing.len()
     );
-    for name in there {
+    for name in existing {
         cluster.run(&["verify", &format!("b/{name}"), "--deep"]);
     }
 
@@ -317,12 +331,12 @@ fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
 
 /// Returns whether compaction has removed a segment from a data node's disk.
 fn has_compacted(cluster: &Cluster, node: &str) -> bool {
-    let folder = cluster
-        .folder()
+    let dir = cluster
+        .devnet_dir()
         .join("nodes")
         .join(node)
         .join("disk-1/segments");
-    let Ok(entries) = std::fs::read_dir(folder) else {
+    let Ok(entries) = std::fs::read_dir(dir) else {
         return false;
     };
 

@@ -7,27 +7,26 @@ use std::process::{Command, Output, Stdio};
 use crate::{Cluster, binary};
 
 /// The offset of a correct clock.
-pub const RIGHT: &str = "+0";
+pub const NO_OFFSET: &str = "+0";
 
 /// Finds libfaketime, which Debian installs in the architecture-specific library directory.
 fn library() -> Option<PathBuf> {
-    let folders = std::fs::read_dir("/usr/lib").ok()?.flatten();
-    folders
-        .map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"))
+    let dirs = std::fs::read_dir("/usr/lib").ok()?.flatten();
+    dirs.map(|dir| dir.path().join("faketime/libfaketimeMT.so.1"))
         .find(|path| path.exists())
 }
 
 /// Returns whether libfaketime is installed; `make test-tools` installs it if permitted. If not, prints a
 /// notice and the calling test skips itself. Panics instead when running as root.
-pub fn is_there() -> bool {
-    let there = library().is_some();
+pub fn is_installed() -> bool {
+    let installed = library().is_some();
     assert!(
-        there || !rustix::process::geteuid().is_root(),
+        installed || !rustix::process::geteuid().is_root(),
         "no libfaketime; `make test-tools` installs it"
     );
 
     crate::skip::unless(
-        there,
+        installed,
         "wrong clocks need libfaketime; on Debian: apt-get install faketime",
     )
 }
@@ -63,7 +62,7 @@ impl<'a> Clocks<'a> {
     pub fn of(cluster: &'a Cluster, nodes: &[&str]) -> Self {
         let clocks = Self(cluster);
         for node in nodes {
-            clocks.set(node, RIGHT);
+            clocks.set(node, NO_OFFSET);
             clocks.restart(node);
         }
         clocks
@@ -91,7 +90,7 @@ impl<'a> Clocks<'a> {
 
     /// Starts a stopped node with its adjustable clock.
     pub fn start(&self, node: &str) {
-        let net = self.0.folder().display().to_string();
+        let net = self.0.devnet_dir().display().to_string();
         let mut starting = command(&["devnet", "start", node, "--dir", &net]);
         let output = starting
             .env("FAKETIME_TIMESTAMP_FILE", self.file(node))

@@ -15,20 +15,22 @@ use std::process::Command;
 use wmall_data_node::InjectedFaults;
 use wmall_runtime::Shutdown;
 
-const CONFIG: &str = "WMALL_FAULTY_CONFIG";
-const FAULTS: &str = "WMALL_FAULTS";
+const CONFIG_VAR: &str = "WMALL_FAULTY_CONFIG";
+const FAULTS_VAR: &str = "WMALL_FAULTS";
 
 /// Returns the command that runs a node with these faults. The name of `config` selects the role.
 pub fn command(config: &Path, faults: &[&str]) -> Command {
     let mut command = Command::new(env::current_exe().unwrap());
     command.args(["--ignored", "--nocapture", "--exact", "manual_faulty_node"]);
-    command.env(CONFIG, config).env(FAULTS, faults.join(" "));
+    command
+        .env(CONFIG_VAR, config)
+        .env(FAULTS_VAR, faults.join(" "));
     command
 }
 
 /// Runs the node if [`command`] started this process. Prints a fatal error to stderr.
 pub fn main() {
-    let Some(config) = env::var_os(CONFIG).map(PathBuf::from) else {
+    let Some(config) = env::var_os(CONFIG_VAR).map(PathBuf::from) else {
         return;
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -40,7 +42,7 @@ pub fn main() {
 }
 
 async fn run(path: &Path) -> Result<(), Box<dyn Error>> {
-    inject(path, &env::var(FAULTS)?)?;
+    inject(path, &env::var(FAULTS_VAR)?)?;
     let shutdown = Shutdown::new();
     shutdown.on_signals()?;
 
@@ -57,16 +59,16 @@ async fn run(path: &Path) -> Result<(), Box<dyn Error>> {
 }
 
 fn inject(path: &Path, faults: &str) -> Result<(), Box<dyn Error>> {
-    let mut of_data_node = InjectedFaults::default();
+    let mut data_node_faults = InjectedFaults::default();
     let mut words = faults.split_whitespace();
     while let Some(fault) = words.next() {
         match fault {
             "older" => wmall_proto::release::pretended::know_up_to(1),
-            "wrong-bytes" => of_data_node.wrong_bytes = true,
-            "false-receipts" => of_data_node.false_receipts = true,
-            "withhold" => of_data_node.withhold = true,
-            "full" => of_data_node.full = true,
-            "slow" => of_data_node.slow = true,
+            "wrong-bytes" => data_node_faults.wrong_bytes = true,
+            "false-receipts" => data_node_faults.false_receipts = true,
+            "withhold" => data_node_faults.withhold = true,
+            "full" => data_node_faults.full = true,
+            "slow" => data_node_faults.slow = true,
             "lies" => wmall_chain::begin_lying(&wmall_chain::Config::load(path)?.raw.data_dir),
             "equivocates" => wmall_chain::begin_equivocating(),
             "abort-at" => wmall_chain::abort_at(words.next().ok_or("abort-at needs a point")?),
@@ -74,6 +76,6 @@ fn inject(path: &Path, faults: &str) -> Result<(), Box<dyn Error>> {
         }
     }
 
-    wmall_data_node::inject(of_data_node);
+    wmall_data_node::inject(data_node_faults);
     Ok(())
 }

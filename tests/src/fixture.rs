@@ -83,7 +83,7 @@ pub fn files_below(directory: &Path) -> Vec<PathBuf> {
 
 /// Replaces the cluster CA and every certificate below `root`, so that the fixture never expires. Roles and
 /// names are taken from the old identities.
-fn reissue(root: &Path) {
+fn reissue_certificates(root: &Path) {
     let cluster = Identity::load(&root.join("net/identities/admin"))
         .unwrap()
         .cluster();
@@ -121,14 +121,14 @@ fn reissue(root: &Path) {
 }
 
 /// A running copy of a release's cluster.
-pub struct Restored {
+pub struct RestoredCluster {
     /// The running cluster.
     pub cluster: Cluster,
     /// File lock that allows one copy per machine at a time, because the cluster's ports are fixed.
     _ports: File,
 }
 
-impl Restored {
+impl RestoredCluster {
     /// Starts the stopped cluster of a release with the binary under test.
     pub fn start(release: &str) -> Self {
         let _ports = File::open(release_file(release)).unwrap();
@@ -139,7 +139,7 @@ impl Restored {
             observer: Default::default(),
         };
         unpack(release, cluster.dir.path());
-        reissue(cluster.dir.path());
+        reissue_certificates(cluster.dir.path());
 
         cluster
             .nodes()

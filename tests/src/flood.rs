@@ -20,7 +20,7 @@ pub const RATE: u64 = 10_000;
 /// Datagrams sent between pauses.
 const BURST: u64 = 100;
 /// Number of TCP connections held open.
-const HELD: usize = 200;
+const HELD_CONNECTIONS: usize = 200;
 
 /// A running flood. Stops on drop.
 pub struct Flood {
@@ -37,7 +37,7 @@ impl Flood {
 
         let flag = stop.clone();
         let ports = udp.clone();
-        let handshakes = std::thread::spawn(move || shake_hands(&ports, &flag));
+        let handshakes = std::thread::spawn(move || repeat_handshakes(&ports, &flag));
 
         let flag = stop.clone();
         let count = sent.clone();
@@ -77,18 +77,18 @@ fn send_datagrams(ports: &[SocketAddr], stop: &AtomicBool, sent: &AtomicU64) {
     while !stop.load(Ordering::Relaxed) {
         for _ in 0..BURST {
             n += 1;
-            let datagram = hostile(n);
+            let datagram = malformed_datagram(n);
             let to = ports[n as usize % ports.len()];
             // If the buffer is full, the datagram is dropped, as on a real network.
-            let went = sockets[n as usize % sockets.len()].send_to(&datagram, to);
-            sent.fetch_add(u64::from(went.is_ok()), Ordering::Relaxed);
+            let result = sockets[n as usize % sockets.len()].send_to(&datagram, to);
+            sent.fetch_add(u64::from(result.is_ok()), Ordering::Relaxed);
         }
         std::thread::sleep(Duration::from_micros(1_000_000 * BURST / RATE));
     }
 }
 
 /// Builds the `n`th datagram.
-fn hostile(n: u64) -> Vec<u8> {
+fn malformed_datagram(n: u64) -> Vec<u8> {
     let mut datagram = bytes(n, [1200, 40, 1400, 1][n as usize % 4]);
     match n % 3 {
         0 => {}
@@ -113,8 +113,8 @@ fn hostile(n: u64) -> Vec<u8> {
 }
 
 /// Repeats real QUIC handshakes with a certificate from another CA. Each fails at certificate verification.
-fn shake_hands(ports: &[SocketAddr], stop: &AtomicBool) {
-    let Ok(folder) = tempfile::tempdir() else {
+fn repeat_handshakes(ports: &[SocketAddr], stop: &AtomicBool) {
+    let Ok(dir) = tempfile::tempdir() else {
         return;
     };
     let (Ok(cluster), Ok(name)) = (
@@ -123,13 +123,12 @@ fn shake_hands(ports: &[SocketAddr], stop: &AtomicBool) {
     ) else {
         return;
     };
-    let Ok(issuer) =
-        wmall_transport::create_authority(&folder.path().join("ca"), ClusterId(cluster))
+    let Ok(issuer) = wmall_transport::create_authority(&dir.path().join("ca"), ClusterId(cluster))
     else {
         return;
     };
 
-    let identity = folder.path().join("identity");
+    let identity = dir.path().join("identity");
     let issued = issuer.issue(&identity, Role::Admin, &name, Duration::from_secs(3600));
     let (Ok(()), Ok(identity)) = (issued, Identity::load(&identity)) else {
         return;
@@ -182,7 +181,7 @@ fn hold_connections(ports: &[SocketAddr], stop: &AtomicBool) {
             held.push(stream);
         }
 
-        if held.len() > HELD {
+        if held.len() > HELD_CONNECTIONS {
             held.remove(0);
         }
         std::thread::sleep(Duration::from_millis(5));

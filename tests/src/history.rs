@@ -8,7 +8,7 @@ use std::collections::HashSet;
 
 /// A request on an object name. Values are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ask {
+pub enum RegisterRequest {
     /// Sets the value unconditionally.
     Put(u64),
     /// Sets the value only if the name does not exist.
@@ -23,7 +23,7 @@ pub enum Ask {
 
 /// The response to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub enum RegisterResponse {
     /// The write succeeded.
     Done,
     /// The condition did not hold, or there was nothing to remove.
@@ -38,9 +38,9 @@ pub enum Answer {
 #[derive(Debug, Clone, Copy)]
 pub struct Operation {
     /// The request.
-    pub ask: Ask,
+    pub request: RegisterRequest,
     /// The response.
-    pub answer: Answer,
+    pub response: RegisterResponse,
     /// Time of the request, on a clock that all clients share.
     pub from: u64,
     /// Time of the response.
@@ -48,21 +48,29 @@ pub struct Operation {
 }
 
 /// Applies a request to a model register. Returns the response and the new value.
-fn step(state: Option<u64>, ask: Ask) -> (Answer, Option<u64>) {
-    match ask {
-        Ask::Put(value) => (Answer::Done, Some(value)),
-        Ask::PutIfAbsent(value) if state.is_none() => (Answer::Done, Some(value)),
-        Ask::PutIfMatch(old, new) if state == Some(old) => (Answer::Done, Some(new)),
-        Ask::Remove if state.is_some() => (Answer::Done, None),
-        Ask::PutIfAbsent(_) | Ask::PutIfMatch(..) | Ask::Remove => (Answer::Refused, state),
-        Ask::Get => (Answer::Value(state), state),
+fn step(state: Option<u64>, request: RegisterRequest) -> (RegisterResponse, Option<u64>) {
+    match request {
+        RegisterRequest::Put(value) => (RegisterResponse::Done, Some(value)),
+        RegisterRequest::PutIfAbsent(value) if state.is_none() => {
+            (RegisterResponse::Done, Some(value))
+        }
+        RegisterRequest::PutIfMatch(old, new) if state == Some(old) => {
+            (RegisterResponse::Done, Some(new))
+        }
+        RegisterRequest::Remove if state.is_some() => (RegisterResponse::Done, None),
+        RegisterRequest::PutIfAbsent(_)
+        | RegisterRequest::PutIfMatch(..)
+        | RegisterRequest::Remove => (RegisterResponse::Refused, state),
+        RegisterRequest::Get => (RegisterResponse::Value(state), state),
     }
 }
 
 /// Returns whether some order of the operations explains every response. The name initially does not exist.
 pub fn is_linearizable(operations: &[Operation]) -> bool {
     // A read without a response constrains nothing.
-    let known = |o: &&Operation| !(o.ask == Ask::Get && o.answer == Answer::Unknown);
+    let known = |o: &&Operation| {
+        !(o.request == RegisterRequest::Get && o.response == RegisterResponse::Unknown)
+    };
     let mut all: Vec<Operation> = operations.iter().filter(known).copied().collect();
     all.sort_by_key(|o| o.from);
 
@@ -73,7 +81,7 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
     let mut stack = vec![(done, None)];
     while let Some((done, state)) = stack.pop() {
         let open = |i: &usize| done[i / 64] >> (i % 64) & 1 == 0;
-        let unanswered = |i: &usize| all[*i].answer == Answer::Unknown;
+        let unanswered = |i: &usize| all[*i].response == RegisterResponse::Unknown;
 
         // The next operation must have begun before the earliest remaining one ended.
         let Some(limit) = (0..all.len())
@@ -89,12 +97,12 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
             .filter(open)
             .take_while(|&i| all[i].from <= limit)
         {
-            let (answer, next) = step(state, all[i].ask);
-            if answer == all[i].answer || unanswered(&i) {
-                let mut then = done.clone();
-                then[i / 64] |= 1 << (i % 64);
-                if seen.insert((then.clone(), next)) {
-                    stack.push((then, next));
+            let (response, next) = step(state, all[i].request);
+            if response == all[i].response || unanswered(&i) {
+                let mut next_done = done.clone();
+                next_done[i / 64] |= 1 << (i % 64);
+                if seen.insert((next_done.clone(), next)) {
+                    stack.push((next_done, next));
                 }
             }
         }
@@ -106,19 +114,19 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
 mod tests {
     use super::*;
 
-    fn op(ask: Ask, answer: Answer, from: u64, to: u64) -> Operation {
+    fn op(request: RegisterRequest, response: RegisterResponse, from: u64, to: u64) -> Operation {
         Operation {
-            ask,
-            answer,
+            request,
+            response,
             from,
             to,
         }
     }
 
     #[test]
-    fn what_a_register_does_is_linearizable_and_what_it_does_not_is_not() {
-        use Answer::{Done, Refused, Unknown, Value};
-        use Ask::{Get, Put, PutIfAbsent, PutIfMatch, Remove};
+    fn only_register_histories_are_linearizable() {
+        use RegisterRequest::{Get, Put, PutIfAbsent, PutIfMatch, Remove};
+        use RegisterResponse::{Done, Refused, Unknown, Value};
 
         let put = op(Put(1), Done, 0, 10);
 
@@ -187,20 +195,25 @@ mod tests {
         let mut state = None;
         let mut operations = Vec::new();
         for i in 0..400u64 {
-            let ask = match i % 5 {
-                0 | 3 => Ask::Put(i),
-                1 => Ask::Get,
-                2 => Ask::PutIfAbsent(i),
-                _ => Ask::Remove,
+            let request = match i % 5 {
+                0 | 3 => RegisterRequest::Put(i),
+                1 => RegisterRequest::Get,
+                2 => RegisterRequest::PutIfAbsent(i),
+                _ => RegisterRequest::Remove,
             };
-            let (answer, next) = step(state, ask);
+            let (response, next) = step(state, request);
             state = next;
-            operations.push(op(ask, answer, (i * 10).saturating_sub(25), i * 10 + 5));
+            operations.push(op(
+                request,
+                response,
+                (i * 10).saturating_sub(25),
+                i * 10 + 5,
+            ));
         }
 
         assert!(is_linearizable(&operations));
 
-        operations[301].answer = Answer::Value(Some(5));
+        operations[301].response = RegisterResponse::Value(Some(5));
         assert!(!is_linearizable(&operations));
     }
 }

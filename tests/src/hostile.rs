@@ -12,18 +12,18 @@ use wmall_proto::rpc::{Ack, CheckRequest, DataRequest, MetadataRequest, PutReque
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, Topology, UploadId};
 use wmall_transport::{Endpoint, Identity, Target};
 
-/// Timeout of the hostile user's calls. Most of them end earlier, when their `Held` is dropped.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout of the hostile user's calls. Most of them end earlier, when their `HeldResources` is dropped.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of concurrent connection attempts.
-const DIALS: usize = 32;
+const CONCURRENT_DIALS: usize = 32;
 
 /// The hostile user.
-pub struct Hostile {
+pub struct HostileUser {
     identity: Arc<Identity>,
 }
 
 /// The resources that one attack holds. Released on drop.
-pub struct Held {
+pub struct HeldResources {
     /// Aborts the attack's tasks on drop.
     _tasks: JoinSet<()>,
     _endpoints: Vec<Endpoint>,
@@ -32,7 +32,7 @@ pub struct Held {
     answered: Arc<[AtomicU64; 2]>,
 }
 
-impl Held {
+impl HeldResources {
     fn of(endpoints: Vec<Endpoint>) -> Self {
         let tasks = JoinSet::new();
         let connections = Vec::new();
@@ -52,7 +52,7 @@ impl Held {
     }
 }
 
-impl Hostile {
+impl HostileUser {
     /// Creates a hostile user with this identity.
     pub fn new(identity: Identity) -> Self {
         Self {
@@ -66,11 +66,11 @@ impl Hostile {
 
     /// Connects to a node `dials` times, each from a new endpoint, and keeps every connection that works.
     /// Also returns their number.
-    pub async fn connect(&self, target: &Target, dials: usize) -> (Held, usize) {
+    pub async fn connect(&self, target: &Target, dials: usize) -> (HeldResources, usize) {
         let mut dialling = JoinSet::new();
         let mut endpoints = Vec::new();
-        for n in 0..dials + DIALS {
-            if n >= DIALS
+        for n in 0..dials + CONCURRENT_DIALS {
+            if n >= CONCURRENT_DIALS
                 && let Some(Ok(Some(endpoint))) = dialling.join_next().await
             {
                 endpoints.push(endpoint);
@@ -79,9 +79,9 @@ impl Hostile {
                 let endpoint = self.endpoint();
                 let target = target.clone();
                 dialling.spawn(async move {
-                    let asked = MetadataRequest::GetTopology { known: u64::MAX }.into();
+                    let request = MetadataRequest::GetTopology { known: u64::MAX }.into();
                     endpoint
-                        .call(&target, &asked, Duration::from_secs(5))
+                        .call(&target, &request, Duration::from_secs(5))
                         .await
                         .is_ok()
                         .then_some(endpoint)
@@ -90,14 +90,14 @@ impl Hostile {
         }
 
         endpoints.extend(dialling.join_all().await.into_iter().flatten());
-        let left = endpoints.len();
-        (Held::of(endpoints), left)
+        let connected = endpoints.len();
+        (HeldResources::of(endpoints), connected)
     }
 
     /// Opens up to `streams` streams, announces an 8 MiB header on each, and sends only its first bytes.
-    pub async fn claim_headers(&self, target: &Target, streams: usize) -> Held {
+    pub async fn claim_headers(&self, target: &Target, streams: usize) -> HeldResources {
         let endpoint = self.endpoint();
-        let mut held = Held::of(Vec::new());
+        let mut held = HeldResources::of(Vec::new());
         if let Ok(connection) = endpoint.connection(target).await {
             for _ in 0..streams {
                 let Ok((mut send, receive)) = connection.open_bi().await else {
@@ -115,13 +115,23 @@ impl Hostile {
     }
 
     /// Starts puts of maximum-size chunks across a pool's placement groups, and sends none of their data.
-    pub async fn announce_chunks(&self, topology: &Topology, pool: PoolId, chunks: u64) -> Held {
+    pub async fn announce_chunks(
+        &self,
+        topology: &Topology,
+        pool: PoolId,
+        chunks: u64,
+    ) -> HeldResources {
         self.announce(topology, pool, chunks, DataRequest::Put)
             .await
     }
 
     /// Like `announce_chunks`, with batches of the maximum size.
-    pub async fn announce_batches(&self, topology: &Topology, pool: PoolId, batches: u64) -> Held {
+    pub async fn announce_batches(
+        &self,
+        topology: &Topology,
+        pool: PoolId,
+        batches: u64,
+    ) -> HeldResources {
         let batch = |put| {
             DataRequest::PutBatch(vec![
                 PutRequest {
@@ -140,9 +150,9 @@ impl Hostile {
         pool: PoolId,
         chunks: u64,
         request: impl Fn(PutRequest) -> DataRequest,
-    ) -> Held {
+    ) -> HeldResources {
         let endpoint = self.endpoint();
-        let mut held = Held::of(vec![endpoint.clone()]);
+        let mut held = HeldResources::of(vec![endpoint.clone()]);
         for n in 0..chunks {
             let chunk = ChunkId::of(&n.to_le_bytes());
             let Some((_, row)) = topology.row_of(pool, &chunk) else {
@@ -165,7 +175,7 @@ impl Hostile {
                 shard: None,
             });
 
-            if let Ok(call) = endpoint.open(&target, &put.into(), PATIENCE).await {
+            if let Ok(call) = endpoint.open(&target, &put.into(), CALL_TIMEOUT).await {
                 held._connections.push(Box::new(call));
             }
         }
@@ -174,20 +184,20 @@ impl Hostile {
     }
 
     /// Repeats a request over several connections, and reads none of the responses.
-    pub async fn leave_answers(
+    pub async fn leave_responses_unread(
         &self,
         target: &Target,
         request: &Request,
         connections: usize,
         calls: usize,
-    ) -> Held {
-        let mut held = Held::of(Vec::new());
+    ) -> HeldResources {
+        let mut held = HeldResources::of(Vec::new());
         for _ in 0..connections {
             let endpoint = self.endpoint();
             for _ in 0..calls {
-                let asked = endpoint.open(target, request, PATIENCE).await;
+                let opened = endpoint.open(target, request, CALL_TIMEOUT).await;
                 held._connections
-                    .extend(asked.ok().map(|call| Box::new(call) as _));
+                    .extend(opened.ok().map(|call| Box::new(call) as _));
             }
             held._endpoints.push(endpoint);
         }
@@ -195,7 +205,7 @@ impl Hostile {
     }
 
     /// Requests `times` checks of a piece against a wrong digest. Returns how many calls were served.
-    pub async fn lie_about(
+    pub async fn check_with_wrong_digest(
         &self,
         target: &Target,
         pool: PoolId,
@@ -217,7 +227,7 @@ impl Hostile {
             });
             calls.spawn(async move {
                 endpoint
-                    .call(&target, &check.into(), PATIENCE)
+                    .call(&target, &check.into(), CALL_TIMEOUT)
                     .await
                     .is_ok()
             });
@@ -227,8 +237,8 @@ impl Hostile {
     }
 
     /// Sends calls as fast as they are served, until the result is dropped.
-    pub fn flood(&self, targets: &[Target], request: &Request, tasks: usize) -> Held {
-        let mut held = Held::of(vec![self.endpoint()]);
+    pub fn flood(&self, targets: &[Target], request: &Request, tasks: usize) -> HeldResources {
+        let mut held = HeldResources::of(vec![self.endpoint()]);
         for n in 0..tasks {
             let endpoint = held._endpoints[0].clone();
             let target = targets[n % targets.len()].clone();
@@ -237,7 +247,7 @@ impl Hostile {
 
             held._tasks.spawn(async move {
                 loop {
-                    let answer = endpoint.call(&target, &asked, PATIENCE).await;
+                    let answer = endpoint.call(&target, &asked, CALL_TIMEOUT).await;
                     let busy = answer.as_ref().is_err_and(|e| e.code == ErrorCode::Busy);
                     answered[0].fetch_add(u64::from(answer.is_ok() || busy), Ordering::Relaxed);
                     answered[1].fetch_add(u64::from(busy), Ordering::Relaxed);

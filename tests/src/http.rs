@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Sends an HTTP GET and returns the response body.
 pub fn http_get(address: &str, path: &str) -> std::io::Result<String> {
-    let text = http_ask(address, path, "", Duration::from_secs(10))?;
+    let text = http_get_raw(address, path, "", Duration::from_secs(10))?;
     let body = text
         .split_once("\r\n\r\n")
         .map(|(_, body)| body.to_string());
@@ -12,7 +12,7 @@ pub fn http_get(address: &str, path: &str) -> std::io::Result<String> {
 }
 
 /// Sends an HTTP GET with the extra header `lines`, and returns the raw response.
-pub fn http_ask(
+pub fn http_get_raw(
     address: &str,
     path: &str,
     lines: &str,

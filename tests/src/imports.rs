@@ -11,20 +11,20 @@ use std::path::Path;
 pub type Graph = BTreeMap<String, BTreeSet<String>>;
 
 /// The paths that a module refers to, each with whether it is a re-export.
-type Named = Vec<(bool, Vec<String>)>;
+type ReferencedPaths = Vec<(bool, Vec<String>)>;
 
 /// Returns the import graph of the crate whose sources are in `dir`.
-pub fn graph(folder: &Path) -> Graph {
+pub fn graph(dir: &Path) -> Graph {
     let mut sources = BTreeMap::new();
-    read(folder, &mut Vec::new(), &mut sources);
+    read_sources(dir, &mut Vec::new(), &mut sources);
     let modules: BTreeSet<String> = sources.keys().cloned().collect();
 
-    let named: BTreeMap<String, Named> = sources
+    let named: BTreeMap<String, ReferencedPaths> = sources
         .iter()
-        .map(|(module, text)| (module.clone(), named(module, text, &modules)))
+        .map(|(module, text)| (module.clone(), referenced_paths(module, text, &modules)))
         .collect();
 
-    let passed: BTreeMap<(String, String), Vec<String>> = named
+    let reexports: BTreeMap<(String, String), Vec<String>> = named
         .iter()
         .flat_map(|(module, paths)| {
             let on = paths.iter().filter(|(on, _)| *on);
@@ -34,43 +34,43 @@ pub fn graph(folder: &Path) -> Graph {
         })
         .collect();
 
-    let imports = |(module, paths): (&String, &Named)| {
-        let to = paths.iter().filter_map(|(on, path)| {
-            let to = home(path, &modules, &passed)?;
+    let imports = |(module, paths): (&String, &ReferencedPaths)| {
+        let to = paths.iter().filter_map(|(is_reexport, path)| {
+            let to = defining_module(path, &modules, &reexports)?;
             // A module may re-export names from its own submodules.
-            (to != *module && !(*on && to.starts_with(module.as_str()))).then_some(to)
+            (to != *module && !(*is_reexport && to.starts_with(module.as_str()))).then_some(to)
         });
         (module.clone(), to.collect())
     };
     named.iter().map(imports).collect()
 }
 
-fn read(folder: &Path, at: &mut Vec<String>, sources: &mut BTreeMap<String, String>) {
-    for entry in std::fs::read_dir(folder).unwrap().map(Result::unwrap) {
+fn read_sources(dir: &Path, module_path: &mut Vec<String>, sources: &mut BTreeMap<String, String>) {
+    for entry in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
         let path = entry.path();
         let name = entry.file_name().into_string().unwrap();
         if path.is_dir() {
             if name != "tests" && name != "bin" {
-                at.push(name);
-                read(&path, at, sources);
-                at.pop();
+                module_path.push(name);
+                read_sources(&path, module_path, sources);
+                module_path.pop();
             }
         } else if let Some(name) = name
             .strip_suffix(".rs")
             .filter(|name| !["tests", "testing"].contains(name))
         {
             let own = (!["mod", "lib", "main"].contains(&name)).then(|| name.to_string());
-            let module: Vec<String> = at.iter().cloned().chain(own).collect();
+            let module: Vec<String> = module_path.iter().cloned().chain(own).collect();
             sources.insert(
                 module.join("::"),
-                code(&std::fs::read_to_string(&path).unwrap()),
+                strip_comments_and_tests(&std::fs::read_to_string(&path).unwrap()),
             );
         }
     }
 }
 
 /// Strips comments and the trailing test module.
-fn code(text: &str) -> String {
+fn strip_comments_and_tests(text: &str) -> String {
     let text = text
         .split("#[cfg(test)]\nmod tests {")
         .next()
@@ -82,7 +82,7 @@ fn code(text: &str) -> String {
 }
 
 /// Expands a `use` tree into its paths.
-fn spread(tree: &str) -> Vec<String> {
+fn expand_use_tree(tree: &str) -> Vec<String> {
     let Some((before, inside)) = tree.trim().split_once('{') else {
         return vec![
             tree.split(" as ")
@@ -104,7 +104,7 @@ fn spread(tree: &str) -> Vec<String> {
             ',' if depth == 0 => {
                 let part = inside[start..at].trim();
                 all.extend(
-                    spread(part)
+                    expand_use_tree(part)
                         .into_iter()
                         .filter(|p| !p.is_empty())
                         .map(|p| format!("{before}{p}")),
@@ -117,7 +117,7 @@ fn spread(tree: &str) -> Vec<String> {
     all
 }
 
-fn named(module: &str, text: &str, modules: &BTreeSet<String>) -> Named {
+fn referenced_paths(module: &str, text: &str, modules: &BTreeSet<String>) -> ReferencedPaths {
     let mut all = Vec::new();
     let mut rest = String::new();
     for statement in text.split_inclusive(';') {
@@ -134,7 +134,7 @@ fn named(module: &str, text: &str, modules: &BTreeSet<String>) -> Named {
             continue;
         };
 
-        let on = statement[..at]
+        let is_reexport = statement[..at]
             .rsplit('\n')
             .next()
             .is_some_and(|line| line.trim().starts_with("pub"));
@@ -143,15 +143,15 @@ fn named(module: &str, text: &str, modules: &BTreeSet<String>) -> Named {
             .trim_end_matches(';')
             .replace(char::is_whitespace, " ");
         all.extend(
-            spread(&tree)
+            expand_use_tree(&tree)
                 .into_iter()
-                .filter_map(|p| Some((on, absolute(module, &p, modules)?))),
+                .filter_map(|p| Some((is_reexport, absolute(module, &p, modules)?))),
         );
     }
 
-    let word = |c: char| !(c.is_alphanumeric() || c == '_' || c == ':');
+    let is_separator = |c: char| !(c.is_alphanumeric() || c == '_' || c == ':');
     let inline = rest
-        .split(word)
+        .split(is_separator)
         .filter(|p| p.starts_with("crate::") || p.starts_with("super::"));
     all.extend(inline.filter_map(|p| Some((false, absolute(module, p, modules)?))));
     all
@@ -196,10 +196,10 @@ fn absolute(module: &str, path: &str, modules: &BTreeSet<String>) -> Option<Vec<
 }
 
 /// Returns the module that defines the item at `path`, following re-exports.
-fn home(
+fn defining_module(
     path: &[String],
     modules: &BTreeSet<String>,
-    passed: &BTreeMap<(String, String), Vec<String>>,
+    reexports: &BTreeMap<(String, String), Vec<String>>,
 ) -> Option<String> {
     let mut path = path.to_vec();
     // No chain of re-exports is longer than this.
@@ -208,10 +208,10 @@ fn home(
             .rev()
             .find(|&n| modules.contains(&path[..n].join("::")))?;
         let module = path[..depth].join("::");
-        let on = path
+        let reexport = path
             .get(depth)
-            .and_then(|name| passed.get(&(module.clone(), name.clone())));
-        match on.filter(|to| **to != path) {
+            .and_then(|name| reexports.get(&(module.clone(), name.clone())));
+        match reexport.filter(|to| **to != path) {
             Some(to) => path = to.iter().chain(&path[depth + 1..]).cloned().collect(),
             None => return Some(module),
         }
@@ -220,7 +220,7 @@ fn home(
 }
 
 /// Returns each group of modules that import each other, directly or indirectly.
-pub fn circles(graph: &Graph) -> Vec<BTreeSet<String>> {
+pub fn import_cycles(graph: &Graph) -> Vec<BTreeSet<String>> {
     let reached = |from: &String| {
         let mut seen = BTreeSet::new();
         let mut todo = vec![from.clone()];
@@ -254,10 +254,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_circle_is_found_also_through_names_that_are_passed_on() {
-        let folder = tempfile::tempdir().unwrap();
-        let write =
-            |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+    fn cycle_is_found_through_reexports() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
 
         write("lib.rs", "mod a;\nmod b;\nmod c;\npub use b::B;\n");
         write(
@@ -266,10 +265,10 @@ mod tests {
         );
         write("b.rs", "use std::fmt;\npub struct B;\n");
         write("c.rs", "pub struct C;\n");
-        assert_eq!(circles(&graph(folder.path())), []);
+        assert_eq!(import_cycles(&graph(dir.path())), []);
 
         write("b.rs", "pub struct B(Option<super::a::A>);\n");
         let expected = BTreeSet::from(["a".to_string(), "b".to_string()]);
-        assert_eq!(circles(&graph(folder.path())), [expected]);
+        assert_eq!(import_cycles(&graph(dir.path())), [expected]);
     }
 }

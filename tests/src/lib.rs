@@ -46,7 +46,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-pub use self::http::{http_ask, http_get};
+pub use self::http::{http_get, http_get_raw};
 use self::observer::Observer;
 use self::wait::poll;
 pub use self::wait::wait_until;
@@ -85,7 +85,7 @@ pub type Files = Vec<(String, Vec<u8>)>;
 
 /// The output of a failed command.
 #[derive(Debug)]
-pub struct Failed {
+pub struct FailedCommand {
     /// Exit code, or -1 if a signal killed the command.
     pub exit: i32,
     /// Captured standard output.
@@ -94,7 +94,7 @@ pub struct Failed {
     pub stderr: String,
 }
 
-impl Failed {
+impl FailedCommand {
     fn of(output: Output, args: &[&str]) -> Self {
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(
@@ -123,8 +123,8 @@ impl Failed {
 }
 
 /// Runs `wmall` and expects it to fail.
-pub fn wmall_fails(args: &[&str]) -> Failed {
-    Failed::of(wmall(args), args)
+pub fn wmall_fails(args: &[&str]) -> FailedCommand {
+    FailedCommand::of(wmall(args), args)
 }
 
 /// Returns a section of a configuration, creating it if needed: generated files omit default settings.
@@ -179,11 +179,11 @@ impl Cluster {
     /// is created if there are at least three data nodes. Unless they include `--pgs`, it has 64
     /// placement groups, because grading and comparing each group costs CPU time.
     pub fn up_with(options: &[&str]) -> Self {
-        Self::up_in(&[], options)
+        Self::up_with_env(&[], options)
     }
 
     /// Like `up_with`, and sets these environment variables for all of the cluster's processes.
-    pub fn up_in(environment: &[(&str, &str)], options: &[&str]) -> Self {
+    pub fn up_with_env(environment: &[(&str, &str)], options: &[&str]) -> Self {
         let data = options
             .iter()
             .position(|o| *o == "--data")
@@ -200,13 +200,13 @@ impl Cluster {
         Self::up_exactly(environment, &options)
     }
 
-    /// Like `up_in`, but adds no default options.
+    /// Like `up_with_env`, but adds no default options.
     pub fn up_exactly(environment: &[(&str, &str)], options: &[&str]) -> Self {
-        Self::up_by(&binary(), environment, options)
+        Self::up_with_binary(&binary(), environment, options)
     }
 
     /// Like `up_exactly`, with another `wmall`. A node that is restarted runs the binary under test.
-    pub fn up_by(program: &Path, environment: &[(&str, &str)], options: &[&str]) -> Self {
+    pub fn up_with_binary(program: &Path, environment: &[(&str, &str)], options: &[&str]) -> Self {
         let cluster = Self {
             dir: tempfile::tempdir().unwrap(),
             observer: Default::default(),
@@ -214,7 +214,13 @@ impl Cluster {
 
         let mut command = Command::new(program);
         command
-            .args(["devnet", "up", "--detach", "--dir", &cluster.net()])
+            .args([
+                "devnet",
+                "up",
+                "--detach",
+                "--dir",
+                &cluster.devnet_dir_arg(),
+            ])
             .args(options)
             .envs(environment.iter().copied())
             .stdin(Stdio::null());
@@ -229,12 +235,12 @@ impl Cluster {
         cluster
     }
 
-    fn net(&self) -> String {
+    fn devnet_dir_arg(&self) -> String {
         self.dir.path().join("net").display().to_string()
     }
 
     /// Returns the devnet's directory.
-    pub fn folder(&self) -> PathBuf {
+    pub fn devnet_dir(&self) -> PathBuf {
         self.dir.path().join("net")
     }
 
@@ -254,17 +260,17 @@ impl Cluster {
     /// path.
     pub fn config_for(&self, identity: &str) -> String {
         let config = std::fs::read_to_string(self.config()).unwrap();
-        let folder = self.folder().join(identity).display().to_string();
+        let identity_dir = self.devnet_dir().join(identity).display().to_string();
         let name = format!("{}.toml", identity.replace('/', "-"));
         self.write(
             &name,
-            config.replace("identities/admin", &folder).as_bytes(),
+            config.replace("identities/admin", &identity_dir).as_bytes(),
         )
     }
 
     /// Returns the path of the admin's client configuration.
     pub fn config(&self) -> String {
-        self.folder().join("client.toml").display().to_string()
+        self.devnet_dir().join("client.toml").display().to_string()
     }
 
     fn args<'a>(&'a self, config: &'a str, args: &[&'a str]) -> Vec<&'a str> {
@@ -314,7 +320,7 @@ impl Cluster {
     }
 
     /// Runs a command that must fail.
-    pub fn fails(&self, args: &[&str]) -> Failed {
+    pub fn fails(&self, args: &[&str]) -> FailedCommand {
         let config = self.signer_config(args);
         let failed = wmall_fails(&self.args(&config, args));
 
@@ -409,13 +415,13 @@ impl Cluster {
     }
 
     /// Asserts that a command fails with these codes and leaves the operator-controlled state unchanged.
-    pub fn assert_refused(&self, args: &[&str], exit: i32, code: &str) -> Failed {
-        let before = self.standing();
+    pub fn assert_refused(&self, args: &[&str], exit: i32, code: &str) -> FailedCommand {
+        let before = self.operator_state();
         let failed = self.fails(args);
         failed.expect(exit, code);
 
         assert_eq!(
-            self.standing(),
+            self.operator_state(),
             before,
             "{args:?} was refused and changed something"
         );
@@ -423,14 +429,14 @@ impl Cluster {
     }
 
     /// Returns the state that operators control. Excludes slot placement, which may change for other reasons.
-    fn standing(&self) -> Vec<Value> {
+    fn operator_state(&self) -> Vec<Value> {
         let fields =
-            |of: &Value, told: &[&str]| told.iter().map(|t| of[t].clone()).collect::<Value>();
-        let each = |list: &Value, told: &[&str]| {
+            |of: &Value, names: &[&str]| names.iter().map(|t| of[t].clone()).collect::<Value>();
+        let each = |list: &Value, names: &[&str]| {
             list.as_array()
                 .unwrap()
                 .iter()
-                .map(|item| fields(item, told))
+                .map(|item| fields(item, names))
                 .collect::<Value>()
         };
 
@@ -497,7 +503,7 @@ impl Cluster {
             self.observe(|_| {});
         }
 
-        let net = self.net();
+        let net = self.devnet_dir_arg();
         let args = [&["devnet", verb, node, "--dir", &net], options].concat();
         let output = wmall(&args);
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -506,7 +512,7 @@ impl Cluster {
 
     /// Returns the path of a node's configuration.
     pub fn node_config(&self, node: &str) -> PathBuf {
-        self.folder()
+        self.devnet_dir()
             .join("nodes")
             .join(node)
             .join(format!("{}.toml", role_of(node)))
@@ -531,12 +537,12 @@ impl Cluster {
     }
 
     /// Adds a disk to a data node, restarts the node, and waits until the disk is writable.
-    pub fn add_disk(&self, node: &str, name: &str, folder: &Path, max_bytes: u64) {
+    pub fn add_disk(&self, node: &str, name: &str, dir: &Path, max_bytes: u64) {
         let path = self.node_config(node);
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
         let mut disk = toml::Table::new();
         disk.insert("name".into(), name.into());
-        disk.insert("path".into(), folder.display().to_string().into());
+        disk.insert("path".into(), dir.display().to_string().into());
         disk.insert("max_bytes".into(), max_bytes.to_string().into());
         disk.insert("weight".into(), 100.into());
         config["disks"].as_array_mut().unwrap().push(disk.into());
@@ -564,7 +570,7 @@ impl Cluster {
 
     /// Returns the directory of a data node's first disk.
     pub fn disk(&self, node: &str) -> PathBuf {
-        self.folder().join("nodes").join(node).join("disk-1")
+        self.devnet_dir().join("nodes").join(node).join("disk-1")
     }
 
     /// Reads a metric from a node's operations endpoint. `name` includes any labels, in braces.
@@ -639,11 +645,11 @@ impl Cluster {
 
     /// Waits until the cluster status satisfies `condition`.
     pub fn wait_status(&self, what: &str, limit: Duration, condition: impl Fn(&Value) -> bool) {
-        self.wait_answer(&["status"], what, limit, condition);
+        self.wait_json(&["status"], what, limit, condition);
     }
 
     /// Waits until a command's JSON output satisfies `condition`. On timeout, panics with the last output.
-    pub fn wait_answer(
+    pub fn wait_json(
         &self,
         args: &[&str],
         what: &str,
@@ -664,7 +670,7 @@ impl Cluster {
 
     /// Returns the last lines of each node's log. Never panics, since it runs while a test is failing.
     fn logs(&self) -> String {
-        let entries = std::fs::read_dir(self.folder().join("logs"))
+        let entries = std::fs::read_dir(self.devnet_dir().join("logs"))
             .into_iter()
             .flatten()
             .flatten();
@@ -690,7 +696,7 @@ impl Drop for Cluster {
         });
         let violation = observed.and_then(Result::err);
 
-        let net = self.net();
+        let net = self.devnet_dir_arg();
         if std::thread::panicking() || violation.is_some() {
             // Print the logs now, because the directory is about to be deleted.
             eprintln!("{}", self.logs());
@@ -713,9 +719,9 @@ impl Drop for Cluster {
 /// Restores the metadata node with configuration `config` from a snapshot. The first node generates
 /// the new incarnation; pass it as `incarnation` for the others. Returns the incarnation if other
 /// nodes need it.
-pub fn restore_member(config: &str, snapshot: &str, life: Option<&str>) -> Option<String> {
+pub fn restore_member(config: &str, snapshot: &str, incarnation: Option<&str>) -> Option<String> {
     let mut args = vec!["--config", config, "meta", "snapshot", "restore", snapshot];
-    args.extend(life.iter().flat_map(|life| ["--life", life]));
+    args.extend(incarnation.iter().flat_map(|life| ["--life", life]));
     let restored = wmall(&args);
     assert!(
         restored.status.success(),
@@ -723,8 +729,9 @@ pub fn restore_member(config: &str, snapshot: &str, life: Option<&str>) -> Optio
         String::from_utf8_lossy(&restored.stderr)
     );
 
-    let told = String::from_utf8_lossy(&restored.stdout).into_owned();
-    told.lines()
+    let stdout = String::from_utf8_lossy(&restored.stdout).into_owned();
+    stdout
+        .lines()
         .find_map(|line| line.split_once("--life "))
         .map(|(_, life)| life.trim().to_string())
 }

@@ -16,11 +16,11 @@ use crate::{binary, role_of, wait_until, wmall};
 
 /// Number of metadata nodes.
 pub const MEMBERS: usize = 3;
-const DATA: usize = 3;
+const DATA_NODES: usize = 3;
 
 /// The cluster. Its processes and network are removed on drop.
-pub struct Namespaces {
-    folder: TempDir,
+pub struct NamespacedCluster {
+    dir: TempDir,
     bridge: Bridge,
     nodes: Vec<(String, Option<Child>)>,
     /// The highest Raft ID used so far.
@@ -29,7 +29,7 @@ pub struct Namespaces {
 
 /// How a metadata node, usually the leader, is partitioned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cut {
+pub enum Partition {
     /// Cut off from all other nodes and clients.
     Alone,
     /// Cut off from the other metadata nodes only. Clients and data nodes still reach it, and it may still
@@ -37,13 +37,13 @@ pub enum Cut {
     FromMembers,
 }
 
-impl Namespaces {
+impl NamespacedCluster {
     /// Creates the network and the cluster, starts all nodes, and creates a `3x` pool.
     pub fn up() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let bridge = Bridge::up(MEMBERS);
         let mut cluster = Self {
-            folder,
+            dir,
             bridge,
             nodes: Vec::new(),
             last_id: MEMBERS as u64,
@@ -61,7 +61,7 @@ impl Namespaces {
             || {
                 cluster.status().is_some_and(|status| {
                     let nodes = status["nodes"].as_array().map_or(&[][..], Vec::as_slice);
-                    nodes.iter().filter(|n| n["silent_ms"].is_number()).count() == DATA
+                    nodes.iter().filter(|n| n["silent_ms"].is_number()).count() == DATA_NODES
                 })
             },
         );
@@ -82,7 +82,7 @@ impl Namespaces {
             ]);
             self.nodes.push((format!("metadata-{i}"), None));
         }
-        for i in 1..=DATA {
+        for i in 1..=DATA_NODES {
             args.extend([
                 "--data".into(),
                 format!("data-{i}={}:{}@zone-{i}", self.bridge.v4(1), 7500 + i),
@@ -109,7 +109,7 @@ impl Namespaces {
     }
 
     fn root(&self) -> PathBuf {
-        self.folder.path().join("net")
+        self.dir.path().join("net")
     }
 
     fn config_of(&self, name: &str) -> String {
@@ -175,7 +175,7 @@ impl Namespaces {
             .open(self.log(name))
             .unwrap();
 
-        let mut command = match member(name) {
+        let mut command = match member_number(name) {
             Some(i) => self.bridge.command(i, binary()),
             None => Command::new(binary()),
         };
@@ -207,7 +207,7 @@ impl Namespaces {
     }
 
     /// Returns whether a node's process is running.
-    pub fn runs(&mut self, name: &str) -> bool {
+    pub fn is_running(&mut self, name: &str) -> bool {
         let (_, child) = self.nodes.iter_mut().find(|(n, _)| n == name).unwrap();
         child
             .as_mut()
@@ -216,12 +216,12 @@ impl Namespaces {
 
     /// Returns the path of a node's log.
     pub fn log(&self, name: &str) -> PathBuf {
-        self.folder.path().join(format!("{name}.log"))
+        self.dir.path().join(format!("{name}.log"))
     }
 
     /// Replaces a stopped metadata node: removes its old membership, then adds it again with an empty data
     /// directory and a new Raft ID.
-    pub fn take_in(&mut self, name: &str) {
+    pub fn replace_member(&mut self, name: &str) {
         let path = self.config_of(name);
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
         let members = config["members"].as_array_mut().unwrap().iter_mut();
@@ -260,11 +260,11 @@ impl Namespaces {
     }
 
     /// Partitions a metadata node.
-    pub fn cut(&self, name: &str, cut: Cut) {
-        let own = member(name).unwrap();
+    pub fn cut(&self, name: &str, cut: Partition) {
+        let own = member_number(name).unwrap();
         match cut {
-            Cut::Alone => self.bridge.unplug(own),
-            Cut::FromMembers => {
+            Partition::Alone => self.bridge.unplug(own),
+            Partition::FromMembers => {
                 for other in (1..=MEMBERS).filter(|i| *i != own) {
                     self.bridge.block(own, other);
                     self.bridge.block(other, own);
@@ -279,12 +279,12 @@ impl Namespaces {
     }
 
     /// Returns the directory that contains the logs.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn log_dir(&self) -> &Path {
+        self.dir.path()
     }
 }
 
-impl Drop for Namespaces {
+impl Drop for NamespacedCluster {
     fn drop(&mut self) {
         for (_, child) in &mut self.nodes {
             if let Some(child) = child {
@@ -296,6 +296,6 @@ impl Drop for Namespaces {
 }
 
 /// Returns N for a node named `metadata-N`.
-fn member(name: &str) -> Option<usize> {
+fn member_number(name: &str) -> Option<usize> {
     name.strip_prefix("metadata-")?.parse().ok()
 }

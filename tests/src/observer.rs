@@ -31,7 +31,7 @@ const READ_COMMANDS: [&str; 5] = [
     "reserve show",
 ];
 /// The error codes with which those commands may fail without a violation.
-const UNAVAILABLE: [&str; 6] = [
+const UNAVAILABLE_CODES: [&str; 6] = [
     "unreachable",
     "unavailable",
     "timeout",
@@ -146,7 +146,7 @@ fn runtime() -> tokio::runtime::Runtime {
 }
 
 /// Returns the result of a call, or `None` if the node says that it is unavailable or takes too long.
-async fn answer<T>(
+async fn call_if_available<T>(
     call: impl Future<Output = Result<T, ChainError>>,
 ) -> Result<Option<T>, ChainError> {
     match tokio::time::timeout(CALL_LIMIT, call).await {
@@ -173,7 +173,7 @@ impl Findings {
             let Ok(client) = ChainClient::new(&alone, CALL_LIMIT) else {
                 continue;
             };
-            let status = answer(async { client.statuses().await.remove(0).1 }).await;
+            let status = call_if_available(async { client.statuses().await.remove(0).1 }).await;
             nodes.extend(status.ok().flatten().map(|status| Node {
                 client,
                 config: alone,
@@ -197,7 +197,7 @@ impl Findings {
                 continue;
             }
 
-            match answer(client.export(height)).await {
+            match call_if_available(client.export(height)).await {
                 Ok(Some((proven, _))) => {
                     let hash = proven.block.header.hash().into();
                     if !self.are_forks_allowed
@@ -218,7 +218,7 @@ impl Findings {
 
             // The first client would reject an earlier epoch, to which the test may just have restored the node.
             if let Ok(client) = ChainClient::new(&config, CALL_LIMIT)
-                && let Err(why) = answer(client.holdings(&wmall_ledger::council())).await
+                && let Err(why) = call_if_available(client.holdings(&wmall_ledger::council())).await
             {
                 self.violations
                     .insert(format!("the state of {name}: {why}"));
@@ -268,7 +268,7 @@ impl Findings {
     async fn audit(&mut self) {
         let nodes = self.nodes().await;
         for Node { client, status, .. } in &nodes {
-            if let Ok(Some(Some(broken))) = answer(client.broken_invariant()).await {
+            if let Ok(Some(Some(broken))) = call_if_available(client.broken_invariant()).await {
                 self.violations
                     .insert(format!("the audit of {}: {broken}", status.name));
             }
@@ -287,7 +287,7 @@ impl Findings {
                 .unwrap();
 
             let errors = String::from_utf8_lossy(&output.stderr);
-            let is_unavailable = UNAVAILABLE
+            let is_unavailable = UNAVAILABLE_CODES
                 .iter()
                 .any(|code| errors.contains(&format!("error[{code}]")));
             if !output.status.success() && !is_unavailable {

@@ -10,14 +10,14 @@ impl Cluster {
     /// Links each party's key into `accounts/`, where tests find the keys of a plain devnet.
     pub(crate) fn link_party_keys(&self) {
         for party in self
-            .folder()
+            .devnet_dir()
             .join("parties")
             .read_dir()
             .into_iter()
             .flatten()
             .flatten()
         {
-            let accounts = self.folder().join("accounts");
+            let accounts = self.devnet_dir().join("accounts");
             std::fs::create_dir_all(&accounts).unwrap();
             std::os::unix::fs::symlink(
                 party.path().join("account.key"),
@@ -31,7 +31,7 @@ impl Cluster {
     pub fn signer_config(&self, args: &[&str]) -> String {
         static ADDING: Mutex<()> = Mutex::new(());
 
-        let parties = self.folder().join("parties");
+        let parties = self.devnet_dir().join("parties");
         let file = args
             .iter()
             .skip_while(|arg| **arg != "--key")
@@ -45,7 +45,7 @@ impl Cluster {
 
         let name = format!("{:.24}", key.account().address());
         let config = parties.join(&name).join("client.toml");
-        let _turn = ADDING.lock().unwrap();
+        let _guard = ADDING.lock().unwrap();
         if !config.exists() {
             let is_staff = ["till", "finance", "arbiter", "operator"]
                 .iter()
@@ -58,7 +58,7 @@ impl Cluster {
                         "party",
                         &name,
                         "--dir",
-                        &self.net(),
+                        &self.devnet_dir_arg(),
                         "--account",
                         file,
                     ],

@@ -31,9 +31,9 @@ fn run(program: &str, args: &[&str]) {
 
 /// A private ext4 file system, unmounted on drop.
 pub struct LoopDisk {
-    folder: TempDir,
+    dir: TempDir,
     /// Whether the image is on a size-limited tmpfs instead of this machine's disk.
-    small: bool,
+    is_thin: bool,
 }
 
 impl LoopDisk {
@@ -44,8 +44,8 @@ impl LoopDisk {
 
     /// Creates a thin-provisioned file system of `mib` MiB, backed by only `backing_mib` MiB.
     /// Writeback beyond that fails.
-    pub fn on_thin_ice(mib: u64, really: u64) -> Self {
-        Self::make(mib, Some(really), "extent")
+    pub fn thin_provisioned(mib: u64, backing_mib: u64) -> Self {
+        Self::make(mib, Some(backing_mib), "extent")
     }
 
     /// Like [`Self::new`], but `fallocate` fails with "not supported".
@@ -55,18 +55,18 @@ impl LoopDisk {
 
     fn make(mib: u64, really: Option<u64>, features: &str) -> Self {
         let disk = Self {
-            folder: tempfile::tempdir().unwrap(),
-            small: really.is_some(),
+            dir: tempfile::tempdir().unwrap(),
+            is_thin: really.is_some(),
         };
         for part in ["below", "mnt"] {
-            std::fs::create_dir(disk.folder.path().join(part)).unwrap();
+            std::fs::create_dir(disk.dir.path().join(part)).unwrap();
         }
 
         if let Some(really) = really {
             let size = format!("size={really}m");
             run(
                 "mount",
-                &["-t", "tmpfs", "-o", &size, "tmpfs", &disk.below()],
+                &["-t", "tmpfs", "-o", &size, "tmpfs", &disk.backing_dir()],
             );
         }
 
@@ -91,17 +91,17 @@ impl LoopDisk {
         disk
     }
 
-    fn below(&self) -> String {
-        self.folder.path().join("below").display().to_string()
+    fn backing_dir(&self) -> String {
+        self.dir.path().join("below").display().to_string()
     }
 
     fn image(&self) -> String {
-        format!("{}/image", self.below())
+        format!("{}/image", self.backing_dir())
     }
 
     /// Returns the mount point.
     pub fn path(&self) -> PathBuf {
-        self.folder.path().join("mnt")
+        self.dir.path().join("mnt")
     }
 
     fn mount(&self) {
@@ -117,8 +117,8 @@ impl LoopDisk {
     }
 
     /// Cuts the power: nothing more reaches the image, and every write fails.
-    pub fn cut(&self) {
-        go_down(&self.path());
+    pub fn cut_power(&self) {
+        shut_down_file_system(&self.path());
     }
 
     /// Restores the power by remounting, so that only data that reached the image survives. Panics if a file
@@ -144,10 +144,10 @@ impl LoopDisk {
     }
 
     /// Resizes the backing storage of a thin-provisioned file system to `mib` MiB.
-    pub fn thicken(&self, mib: u64) {
+    pub fn resize_backing(&self, mib: u64) {
         run(
             "mount",
-            &["-o", &format!("remount,size={mib}m"), &self.below()],
+            &["-o", &format!("remount,size={mib}m"), &self.backing_dir()],
         );
     }
 }
@@ -156,7 +156,7 @@ impl Drop for LoopDisk {
     fn drop(&mut self) {
         for (path, mounted) in [
             (self.path().display().to_string(), true),
-            (self.below(), self.small),
+            (self.backing_dir(), self.is_thin),
         ] {
             if mounted {
                 let _ = Command::new("umount").args(["-l", &path]).output();
@@ -167,7 +167,7 @@ impl Drop for LoopDisk {
 
 /// Issues `FS_IOC_SHUTDOWN` without flushing the file system's journal, which mimics a power cut.
 #[allow(unsafe_code)] // A single ioctl that reads one number and writes none of our memory.
-fn go_down(path: &Path) {
+fn shut_down_file_system(path: &Path) {
     const OPCODE: rustix::ioctl::Opcode = rustix::ioctl::opcode::read::<u32>(b'X', 125);
     const NO_LOG_FLUSH: u32 = 2;
 

@@ -15,7 +15,14 @@ pub fn resident_kib(node: &Value) -> u64 {
 impl Cluster {
     /// Returns all nodes with their roles, addresses and PIDs, metadata nodes first.
     pub fn processes(&self) -> Vec<Value> {
-        let output = wmall(&["-o", "json", "devnet", "status", "--dir", &self.net()]);
+        let output = wmall(&[
+            "-o",
+            "json",
+            "devnet",
+            "status",
+            "--dir",
+            &self.devnet_dir_arg(),
+        ]);
         serde_json::from_slice(&output.stdout).unwrap()
     }
 

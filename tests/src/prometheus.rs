@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use crate::{Cluster, http_get, wait_until};
 
-const LONG: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Returns the directory of the alerting rules.
-pub fn rules() -> PathBuf {
+pub fn rules_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/prometheus")
 }
 
@@ -20,7 +20,7 @@ pub fn rules() -> PathBuf {
 pub struct Prometheus {
     processes: [Child; 2],
     address: String,
-    alerts: String,
+    alertmanager: String,
 }
 
 impl Drop for Prometheus {
@@ -36,16 +36,16 @@ impl Prometheus {
     /// Starts both with the `for:` delays removed, so that alerts fire immediately. The delays are tested
     /// separately, with synthetic series.
     pub fn run(cluster: &Cluster) -> Self {
-        let folder = cluster.folder().join("scraped");
-        std::fs::create_dir(&folder).unwrap();
+        let dir = cluster.devnet_dir().join("scraped");
+        std::fs::create_dir(&dir).unwrap();
 
-        let text = std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
-        let at_once = text
+        let text = std::fs::read_to_string(rules_dir().join("wmall.rules.yml")).unwrap();
+        let without_delays = text
             .lines()
             .filter(|line| !line.trim_start().starts_with("for:"));
         std::fs::write(
-            folder.join("rules.yml"),
-            at_once.collect::<Vec<_>>().join("\n"),
+            dir.join("rules.yml"),
+            without_delays.collect::<Vec<_>>().join("\n"),
         )
         .unwrap();
 
@@ -62,7 +62,7 @@ impl Prometheus {
              scrape_configs:\n\
              - job_name: wmall\n  static_configs:\n  - labels: {{ cluster: test }}\n    targets: {targets:?}\n"
         );
-        let path = folder.join("prometheus.yml");
+        let path = dir.join("prometheus.yml");
         std::fs::write(&path, config).unwrap();
 
         let address = wmall_runtime::ports::free().unwrap().to_string();
@@ -70,7 +70,7 @@ impl Prometheus {
             .arg(format!("--config.file={}", path.display()))
             .arg(format!(
                 "--storage.tsdb.path={}",
-                folder.join("data").display()
+                dir.join("data").display()
             ))
             .arg(format!("--web.listen-address={address}"))
             .stderr(Stdio::null())
@@ -80,12 +80,9 @@ impl Prometheus {
         let manager = Command::new("prometheus-alertmanager")
             .arg(format!(
                 "--config.file={}",
-                rules().join("alertmanager.yml").display()
+                rules_dir().join("alertmanager.yml").display()
             ))
-            .arg(format!(
-                "--storage.path={}",
-                folder.join("alerts").display()
-            ))
+            .arg(format!("--storage.path={}", dir.join("alerts").display()))
             .arg(format!("--web.listen-address={alerts}"))
             .arg("--cluster.listen-address=")
             .stderr(Stdio::null())
@@ -95,9 +92,9 @@ impl Prometheus {
         let prometheus = Self {
             processes: [process, manager],
             address,
-            alerts,
+            alertmanager: alerts,
         };
-        wait_until("Prometheus scrapes all", LONG, || {
+        wait_until("Prometheus scrapes all", TIMEOUT, || {
             prometheus.value("sum(up)") == Some(cluster.nodes().len() as f64)
         });
         prometheus
@@ -151,18 +148,18 @@ impl Prometheus {
 
     /// Returns the names and codes of the alerts that Alertmanager would send: active, not inhibited or
     /// silenced.
-    pub fn told(&self) -> BTreeSet<String> {
+    pub fn notified_alerts(&self) -> BTreeSet<String> {
         let path = "/api/v2/alerts?active=true&inhibited=false&silenced=false&receiver=morning%7Cpager%7Cdead-man";
-        let body = http_get(&self.alerts, path).unwrap_or_default();
+        let body = http_get(&self.alertmanager, path).unwrap_or_default();
         let alerts: Value = serde_json::from_str(&body).unwrap_or_default();
         names_of(alerts.as_array().into_iter().flatten())
     }
 
     /// Waits until Alertmanager would send the alert `name` or, if `is_notified` is false, no
     /// longer would.
-    pub fn wait_told(&self, name: &str, is_told: bool) {
-        wait_until(&format!("{name} is told: {is_told}"), LONG, || {
-            self.told().contains(name) == is_told
+    pub fn wait_notified(&self, name: &str, is_told: bool) {
+        wait_until(&format!("{name} is told: {is_told}"), TIMEOUT, || {
+            self.notified_alerts().contains(name) == is_told
         });
     }
 }

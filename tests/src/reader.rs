@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use crate::http_ask;
+use crate::http_get_raw;
 
 /// Time limit for loading a page.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A dashboard visitor, signed in or anonymous.
-pub struct Reader {
+pub struct DashboardClient {
     /// Address of the dashboard.
     pub address: String,
     /// Session cookie as `name=value`; empty if not signed in.
     pub cookie: String,
 }
 
-impl Reader {
+impl DashboardClient {
     /// Signs in with a link from `wmall dashboard`.
     pub fn sign_in(link: &str) -> Self {
         let (address, path) = link
@@ -23,12 +23,12 @@ impl Reader {
             .unwrap()
             .split_once('/')
             .unwrap();
-        let stranger = Self {
+        let anonymous = Self {
             address: address.into(),
             cookie: String::new(),
         };
 
-        let (status, answer) = stranger.get(&format!("/{path}"));
+        let (status, answer) = anonymous.get(&format!("/{path}"));
         assert_eq!(status, 303, "{answer}");
 
         let cookie = answer
@@ -41,13 +41,16 @@ impl Reader {
         );
 
         let cookie = cookie.split(';').next().unwrap().to_string();
-        Self { cookie, ..stranger }
+        Self {
+            cookie,
+            ..anonymous
+        }
     }
 
     /// Requests `path` and returns the HTTP status and the raw response.
     pub fn get(&self, path: &str) -> (u16, String) {
         let cookie = format!("Cookie: {}\r\n", self.cookie);
-        let text = http_ask(&self.address, path, &cookie, LIMIT).unwrap();
+        let text = http_get_raw(&self.address, path, &cookie, LIMIT).unwrap();
         (text.split(' ').nth(1).unwrap().parse().unwrap(), text)
     }
 

@@ -15,7 +15,7 @@ pub type Headers<'a> = &'a [(&'a str, &'a str)];
 
 /// Returns the variables of the devnet's `gateway.env`.
 pub fn environment(cluster: &Cluster) -> BTreeMap<String, String> {
-    let text = std::fs::read_to_string(cluster.folder().join("gateway.env")).unwrap();
+    let text = std::fs::read_to_string(cluster.devnet_dir().join("gateway.env")).unwrap();
     text.lines()
         .map(|line| line.split_once('=').unwrap())
         .map(|(name, value)| (name.into(), value.into()))

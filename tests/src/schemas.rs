@@ -44,7 +44,7 @@ fn compile(command: &str) -> (Schemas, SchemaIndex) {
 }
 
 /// Panics if a command's JSON output does not match its schema.
-pub fn check(args: &[&str], answer: &Value) {
+pub fn check(args: &[&str], output: &Value) {
     let line = args.join(" ");
     let is_in = |command: &&String| format!(" {line} ").contains(&format!(" {command} "));
     let commands = DOCUMENT["properties"].as_object().unwrap().keys();
@@ -55,7 +55,7 @@ pub fn check(args: &[&str], answer: &Value) {
 
     let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
     let (schemas, index) = compiled.entry(command).or_insert_with(|| compile(command));
-    if let Err(error) = schemas.validate(answer, *index) {
+    if let Err(error) = schemas.validate(output, *index) {
         panic!("docs/schemas.json has another answer of {line}: {error:#}");
     }
 }

@@ -32,7 +32,7 @@ pub struct Piece {
 
 impl Piece {
     /// Corrupts the piece by flipping a bit in its middle byte.
-    pub fn rot(&self) {
+    pub fn corrupt(&self) {
         let file = std::fs::File::options()
             .read(true)
             .write(true)
@@ -57,13 +57,13 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
     files.sort();
 
     let mut pieces: BTreeMap<Key, ((u64, u64), Piece)> = BTreeMap::new();
-    let mut ended: BTreeMap<Key, (u64, u64)> = BTreeMap::new();
+    let mut tombstones: BTreeMap<Key, (u64, u64)> = BTreeMap::new();
     for file in files {
         let number: u64 = file.file_stem().unwrap().to_str().unwrap().parse().unwrap();
         let content = std::fs::read(&file).unwrap();
         let mut at = SEGMENT_HEADER;
         while at + RECORD_HEADER <= content.len() {
-            let Some((kind, meta, payload)) = record(&content, at, number) else {
+            let Some((kind, meta, payload)) = parse_record_header(&content, at, number) else {
                 // Most of a segment is preallocated space.
                 at += if content[at..].starts_with(&ZEROS) {
                     ZEROS.len()
@@ -99,7 +99,7 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
                 TOMBSTONE => {
                     let word = |i: usize| u64::from_le_bytes(fields[i..i + 8].try_into().unwrap());
                     let up_to = (word(34), word(42));
-                    let last = ended.entry(key()).or_default();
+                    let last = tombstones.entry(key()).or_default();
                     *last = up_to.max(*last);
                 }
                 _ => {}
@@ -109,7 +109,7 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
         }
     }
 
-    let ends = |key: &Key| ended.get(key).copied().unwrap_or_default();
+    let ends = |key: &Key| tombstones.get(key).copied().unwrap_or_default();
     let held = pieces
         .into_iter()
         .filter(|(key, (position, _))| *position > ends(key));
@@ -117,12 +117,13 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
 }
 
 /// Returns the kind, metadata length and payload length of the record at offset `at`, if one starts there.
-fn record(content: &[u8], at: usize, segment: u64) -> Option<(u8, usize, usize)> {
+fn parse_record_header(content: &[u8], at: usize, segment: u64) -> Option<(u8, usize, usize)> {
     let head = content.get(at..at + RECORD_HEADER)?;
     let word = |i: usize| u32::from_le_bytes(head[i..i + 4].try_into().unwrap());
-    let own = u64::from_le_bytes(head[16..24].try_into().unwrap());
-    let is_one = &head[..4] == b"WREC" && word(12) == segment as u32 && own == at as u64;
-    is_one.then(|| {
+    let recorded_offset = u64::from_le_bytes(head[16..24].try_into().unwrap());
+    let is_record =
+        &head[..4] == b"WREC" && word(12) == segment as u32 && recorded_offset == at as u64;
+    is_record.then(|| {
         (
             head[5],
             u16::from_le_bytes([head[6], head[7]]) as usize,

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::s3::S3;
-use crate::wan::{Quality, SITES, Wan, at, ip};
+use crate::wan::{LinkQuality, SITES, Wan, at, ip};
 use crate::{binary, http_get, wait_until};
 
 /// The site without a store.
@@ -38,7 +38,7 @@ fn in_parallel(sites: &[usize], work: impl Fn(usize) + Sync) {
 
 impl Sites {
     /// Starts the store, with the bucket `files`.
-    pub fn up(quality: Quality) -> Self {
+    pub fn up(quality: LinkQuality) -> Self {
         let this = Self {
             wan: Wan::up(quality),
             directory: tempfile::tempdir().unwrap(),
@@ -243,10 +243,10 @@ impl Sites {
             "--role client --name explorer --scope mailbox:write",
             "user init --dir explorer",
         );
-        let of_operator = fs::read_to_string(self.path("net/client.toml")).unwrap();
+        let operator_config = fs::read_to_string(self.path("net/client.toml")).unwrap();
         self.append(
             "explorer/client.toml",
-            &of_operator[of_operator.find("\n[chain]").unwrap()..],
+            &operator_config[operator_config.find("\n[chain]").unwrap()..],
         );
 
         let run = "--config explorer/client.toml explorer run --mailbox-bucket mailbox --listen 127.0.0.1:7800";

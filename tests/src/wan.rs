@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tun_tap::{Iface, Mode};
 
-use crate::bridge::{must, run};
+use crate::bridge::{run, run_or_panic};
 
 /// The numbers of the sites.
 pub const SITES: [usize; 4] = [1, 2, 3, 4];
 /// A site's link queues packets for this long, and drops the rest.
-const QUEUE: Duration = Duration::from_millis(100);
+const MAX_QUEUE_DELAY: Duration = Duration::from_millis(100);
 
 /// The quality of the network.
 #[derive(Debug, Clone, Copy)]
-pub struct Quality {
+pub struct LinkQuality {
     /// The rate of each site's link in Mbit/s, in each direction.
     pub mbit: f64,
     /// The round trip between any two sites.
@@ -30,7 +30,7 @@ pub struct Quality {
     pub mtu: usize,
 }
 
-impl Quality {
+impl LinkQuality {
     /// No noticeable limits.
     pub const IDEAL: Self = Self {
         mbit: 1e5,
@@ -53,8 +53,8 @@ impl Quality {
     };
 }
 
-struct Lines {
-    quality: Quality,
+struct Links {
+    quality: LinkQuality,
     /// The pairs of sites that cannot reach each other.
     cut: Vec<[usize; 2]>,
     /// When each site's outgoing and incoming link becomes free.
@@ -62,10 +62,10 @@ struct Lines {
     sent_bytes: u64,
 }
 
-impl Lines {
+impl Links {
     /// Returns when a packet arrives, or `None` if it is dropped.
-    fn carry(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
-        let Quality {
+    fn transmit(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
+        let LinkQuality {
             mbit,
             round_trip_ms,
             loss,
@@ -88,8 +88,8 @@ impl Lines {
         }
 
         for (direction, site) in [from, to].into_iter().enumerate() {
-            let free_at =
-                Some(&mut self.free_at[site - 1][direction]).filter(|at| **at <= now + QUEUE)?;
+            let free_at = Some(&mut self.free_at[site - 1][direction])
+                .filter(|at| **at <= now + MAX_QUEUE_DELAY)?;
             *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 * 8e-6 / mbit);
             passed = passed.max(*free_at);
         }
@@ -99,7 +99,7 @@ impl Lines {
 }
 
 /// The network, which is removed on drop. A process can have one at a time.
-pub struct Wan(Arc<Mutex<Lines>>);
+pub struct Wan(Arc<Mutex<Links>>);
 
 /// Returns the IP address of a site.
 pub fn ip(site: usize) -> String {
@@ -130,14 +130,14 @@ pub fn at<T: Send>(site: usize, work: impl FnOnce() -> T + Send) -> T {
 type Packet = (Instant, Vec<u8>);
 
 /// Routes the packets that site `from` sends, until its device is deleted.
-fn receive(from: usize, device: &Iface, lines: &Mutex<Lines>, routes: &[Sender<Packet>]) {
+fn receive(from: usize, device: &Iface, links: &Mutex<Links>, routes: &[Sender<Packet>]) {
     let mut packet = [0; 2048];
     while let Ok(length) = device.recv(&mut packet) {
         // The last byte of an IPv4 header's destination.
         let to = usize::from(packet[19]);
         if packet[0] >> 4 == 4
             && SITES.contains(&to)
-            && let Some(due) = lines.lock().unwrap().carry(from, to, length)
+            && let Some(due) = links.lock().unwrap().transmit(from, to, length)
         {
             let _ = routes[to - 1].send((due, packet[..length].to_vec()));
         }
@@ -156,9 +156,9 @@ fn deliver(packets: Receiver<Packet>, device: &Iface) {
 
 impl Wan {
     /// Creates the sites.
-    pub fn up(quality: Quality) -> Self {
+    pub fn up(quality: LinkQuality) -> Self {
         let free_at = [[Instant::now(); 2]; SITES.len()];
-        let wan = Self(Arc::new(Mutex::new(Lines {
+        let wan = Self(Arc::new(Mutex::new(Links {
             quality,
             cut: Vec::new(),
             free_at,
@@ -166,12 +166,12 @@ impl Wan {
         })));
 
         let devices = SITES.map(|site| {
-            must(&format!("ip netns add {}", namespace(site)));
+            run_or_panic(&format!("ip netns add {}", namespace(site)));
             at(site, || {
                 let device = Iface::without_packet_info("wan", Mode::Tun).unwrap();
-                must(&format!("ip addr add {}/24 dev wan", ip(site)));
-                must("ip link set wan txqueuelen 20000 up");
-                must("ip link set lo up");
+                run_or_panic(&format!("ip addr add {}/24 dev wan", ip(site)));
+                run_or_panic("ip link set wan txqueuelen 20000 up");
+                run_or_panic("ip link set lo up");
                 Arc::new(device)
             })
         });
@@ -182,8 +182,8 @@ impl Wan {
                 std::thread::spawn(move || deliver(packets, &to));
                 route
             });
-            let lines = wan.0.clone();
-            std::thread::spawn(move || receive(from, &device, &lines, &routes));
+            let links = wan.0.clone();
+            std::thread::spawn(move || receive(from, &device, &links, &routes));
         }
 
         wan
@@ -191,7 +191,7 @@ impl Wan {
 
     /// Changes the network's quality. Open connections remember their shortest round trip, so set
     /// the round trip before nodes start.
-    pub fn set(&self, quality: Quality) {
+    pub fn set(&self, quality: LinkQuality) {
         self.0.lock().unwrap().quality = quality;
     }
 

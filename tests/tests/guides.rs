@@ -28,7 +28,7 @@ const OWN_JOURNEYS: [(&str, &[&str]); 6] = [
 /// Returns the commands in a document's `sh` blocks, without comments, each with the heading above it.
 ///
 /// A command that ends in `<<EOF` includes its here-document.
-fn commands_of(text: &str) -> Vec<(String, String)> {
+fn parse_shell_commands(text: &str) -> Vec<(String, String)> {
     let text = text.replace("\\\n", "");
     let mut lines = text.lines().map(str::trim);
     let mut heading = String::new();
@@ -65,29 +65,29 @@ fn commands_of(text: &str) -> Vec<(String, String)> {
 
 /// Returns the commands of all documents, each with its `DOCUMENT: HEADING`.
 fn commands() -> Vec<(String, String)> {
-    let below = |name| {
+    let files_in = |name| {
         fs::read_dir(repository().join(name))
             .unwrap()
             .map(|entry| entry.unwrap().path())
     };
-    let files = below("docs")
-        .chain(below("docs/guides"))
+    let files = files_in("docs")
+        .chain(files_in("docs/guides"))
         .chain([repository().join("README.md")]);
 
-    let of = |path: PathBuf| {
+    let commands_in = |path: PathBuf| {
         let name = path.file_stem().unwrap().display().to_string();
-        let all = commands_of(&fs::read_to_string(path).unwrap()).into_iter();
+        let all = parse_shell_commands(&fs::read_to_string(path).unwrap()).into_iter();
         all.map(move |(heading, command)| (format!("{name}: {heading}"), command))
     };
     files
         .filter(|path| path.extension().is_some_and(|e| e == "md"))
-        .flat_map(of)
+        .flat_map(commands_in)
         .collect()
 }
 
 /// Runs a journey script in an empty directory. Returns the documented commands that the script
 /// ran, one per line.
-fn follow(journey: &str, commands: &[(String, String)]) -> String {
+fn run_journey(journey: &str, commands: &[(String, String)]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let table: String = commands
         .iter()
@@ -127,7 +127,7 @@ fn commands_for(journey: Option<&str>) -> Vec<(String, String)> {
     all
 }
 
-fn assert_all_typed(commands: &[(String, String)], typed: &str) {
+fn assert_all_commands_ran(commands: &[(String, String)], typed: &str) {
     // `make demo` and `make test` are exempt: both build the program, and `make test` runs the
     // tests themselves.
     let typed: BTreeSet<&str> = typed.lines().chain(["make demo", "make test"]).collect();
@@ -144,15 +144,15 @@ fn assert_all_typed(commands: &[(String, String)], typed: &str) {
 
 fn follow_guides_of(journey: &str) {
     let commands = commands_for(Some(journey));
-    assert_all_typed(&commands, &follow(journey, &commands));
+    assert_all_commands_ran(&commands, &run_journey(journey, &commands));
 }
 
 #[test]
-fn a_here_document_belongs_to_its_command() {
+fn here_document_belongs_to_its_command() {
     let text = "# A\n```toml\n# B\n```\n```sh\ncat > f <<EOF\n# C\nx = 1\nEOF\nls  # D\n```\n";
     let expected = ["cat > f <<EOF\x0b# C\x0bx = 1\x0bEOF", "ls"];
     assert_eq!(
-        commands_of(text),
+        parse_shell_commands(text),
         expected.map(|command| ("A".to_string(), command.to_string()))
     );
 }
@@ -162,11 +162,13 @@ fn a_here_document_belongs_to_its_command() {
 fn documented_commands_work_in_order() {
     let commands = commands_for(None);
     let typed = std::thread::scope(|scope| {
-        let operator = scope.spawn(|| follow("node-operator", &commands));
-        follow("devnet", &commands) + &follow("members", &commands) + &operator.join().unwrap()
+        let operator = scope.spawn(|| run_journey("node-operator", &commands));
+        run_journey("devnet", &commands)
+            + &run_journey("members", &commands)
+            + &operator.join().unwrap()
     });
 
-    assert_all_typed(&commands, &typed);
+    assert_all_commands_ran(&commands, &typed);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::process::Command;
 use wmall_tests::fixture::{V0_3_0, built_release};
 use wmall_tests::{binary, repository};
 
-fn run(options: &str) {
+fn run_model(options: &str) {
     let Some(release) = built_release(V0_3_0) else {
         return;
     };
@@ -27,18 +27,18 @@ fn run(options: &str) {
 
 #[test]
 #[ignore = "test-all: needs Python"]
-fn every_command_is_a_step_or_excused() {
-    run("--commands");
+fn every_command_is_modelled_or_exempt() {
+    run_model("--commands");
 }
 
 #[test]
 #[ignore = "test-all: needs Python and MinIO"]
 fn upgraded_store_matches_its_model() {
-    run("--seed 14 --steps 70 --shrink 0");
+    run_model("--seed 14 --steps 70 --shrink 0");
 }
 
 #[test]
 #[ignore = "test-all: needs Python and MinIO"]
 fn full_store_matches_its_model() {
-    run("--seed 1 --steps 55 --shrink 0");
+    run_model("--seed 1 --steps 55 --shrink 0");
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use super::https::{Https, KEY};
-use super::{Processes, ports, run_to_end};
+use super::{Processes, free_ports, run_to_end};
 use crate::machine;
 
 const FSID: &str = "00000000-0000-4000-8000-0000000000ff";
@@ -46,7 +46,7 @@ cluster_addr = {ip}
 
 /// Returns the processes, and the S3 port.
 pub(super) fn up(directory: &Path, https: &Https) -> Result<(Processes, u16)> {
-    let [monitor_port, s3_port] = ports()?;
+    let [monitor_port, s3_port] = free_ports()?;
     let monitor = format!("[v2:{}:{monitor_port}]", machine::address());
     let file = directory.join("ceph.conf");
     std::fs::write(&file, configuration(directory, https, &monitor, s3_port))?;

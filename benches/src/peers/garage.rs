@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use super::{Processes, s3, until, version};
+use super::{Processes, retry_until_ok, s3, version};
 
 const NODES: usize = 3;
 
@@ -25,23 +25,23 @@ impl Node {
 /// Starts a cluster with a bucket, and returns an access key. Nodes after the third store nothing.
 pub(super) async fn start(
     garage: &Path,
-    folder: &Path,
+    directory: &Path,
     nodes: &[Node],
 ) -> Result<(Processes, (String, String))> {
     let mut processes = Processes::default();
     for (node, place) in nodes.iter().enumerate() {
-        let home = folder.join(node.to_string());
+        let home = directory.join(node.to_string());
         std::fs::create_dir_all(&home)?;
         std::fs::write(home.join("garage.toml"), config(place))?;
         let mut command = Command::new(garage);
         command
             .args(["-c", "garage.toml", "server"])
             .current_dir(&home);
-        place.run(|| processes.start(&mut command, &folder.join(format!("{node}.log"))))?;
+        place.run(|| processes.start(&mut command, &directory.join(format!("{node}.log"))))?;
     }
 
     let on = |node: usize, arguments: &str| {
-        let home = folder.join(node.to_string());
+        let home = directory.join(node.to_string());
         let arguments: Vec<String> = arguments.split_whitespace().map(str::to_owned).collect();
         async move {
             let mut command = Command::new(garage);
@@ -62,9 +62,9 @@ pub(super) async fn start(
         }
     };
 
-    until(|| on(0, "status")).await?;
+    retry_until_ok(|| on(0, "status")).await?;
     for (node, Node { site, rpc, .. }) in nodes.iter().enumerate() {
-        let id = until(|| on(node, "node id -q")).await?;
+        let id = retry_until_ok(|| on(node, "node id -q")).await?;
         let key = id
             .split('@')
             .next()
@@ -72,15 +72,15 @@ pub(super) async fn start(
             .trim()
             .to_owned();
         if node > 0 {
-            until(|| on(0, &format!("node connect {key}@{rpc}"))).await?;
+            retry_until_ok(|| on(0, &format!("node connect {key}@{rpc}"))).await?;
         }
 
         let role = if node < NODES { "-c 20G" } else { "--gateway" };
-        until(|| on(0, &format!("layout assign -z site-{site} {role} {key}"))).await?;
+        retry_until_ok(|| on(0, &format!("layout assign -z site-{site} {role} {key}"))).await?;
     }
     on(0, "layout apply --version 1").await?;
 
-    let key = until(|| on(0, "key create bench")).await?;
+    let key = retry_until_ok(|| on(0, "key create bench")).await?;
     let field = |label: &str| {
         let line = key.lines().find_map(|line| line.trim().strip_prefix(label));
         line.map(|value| value.trim().to_owned())
@@ -89,7 +89,7 @@ pub(super) async fn start(
     let id = field("Key ID:")?;
     let secret = field("Secret key:")?;
 
-    until(|| on(0, &format!("bucket create {}", s3::BUCKET))).await?;
+    retry_until_ok(|| on(0, &format!("bucket create {}", s3::BUCKET))).await?;
     on(
         0,
         &format!(

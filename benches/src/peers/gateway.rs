@@ -15,7 +15,7 @@ use wmall_proto::pool::BucketRules;
 
 use super::chart::{self, Bar};
 use super::https::{Https, KEY};
-use super::{Processes, ceph, minio, s3, until};
+use super::{Processes, ceph, minio, retry_until_ok, s3};
 use crate::processor::cpu_seconds_of;
 use crate::report::Report;
 use crate::small::{self, CLIENTS};
@@ -26,7 +26,7 @@ const LARGE: u64 = 512 << 20;
 const GATEWAY: &str = "gateway-1";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Work {
+enum Workload {
     LargePut,
     LargeGet,
     UnalignedPut,
@@ -34,7 +34,7 @@ enum Work {
     SmallGet,
 }
 
-impl Work {
+impl Workload {
     const ALL: [Self; 5] = [
         Self::LargePut,
         Self::LargeGet,
@@ -58,10 +58,10 @@ impl Work {
             Self::LargePut => s3::put_in_parts(&clients[0], "aligned", LARGE, 8 << 20).await,
             Self::LargeGet => s3::get_whole(&clients[0], "aligned", LARGE).await,
             Self::UnalignedPut => s3::put_in_parts(&clients[0], "unaligned", LARGE, 5 << 20).await,
-            Self::SmallPut => small::each(clients, "file", (FILES, FILES), s3::put)
+            Self::SmallPut => small::time_calls(clients, "file", FILES, FILES, s3::put)
                 .await
                 .map(drop),
-            Self::SmallGet => small::each(clients, "file", (FILES, FILES), s3::get)
+            Self::SmallGet => small::time_calls(clients, "file", FILES, FILES, s3::get)
                 .await
                 .map(drop),
         }
@@ -90,7 +90,7 @@ impl Work {
         format!(
             "{rate}, {:.1} CPU s, {:.1} bytes written per byte",
             cost.cpu_seconds,
-            cost.written / bytes as f64
+            cost.written_bytes / bytes as f64
         )
     }
 }
@@ -101,7 +101,7 @@ impl Work {
 struct Cost {
     seconds: f64,
     cpu_seconds: f64,
-    written: f64,
+    written_bytes: f64,
 }
 
 /// Returns the CPU seconds and the written bytes of these processes so far.
@@ -122,17 +122,17 @@ fn totals(servers: &[u32]) -> Result<[f64; 2]> {
 
 /// The results of one store, from all rounds.
 #[derive(Default)]
-struct Results {
-    costs: BTreeMap<Work, Vec<Cost>>,
+struct StoreResults {
+    costs: BTreeMap<Workload, Vec<Cost>>,
     peak_memory: u64,
 }
 
-impl Results {
+impl StoreResults {
     async fn measure(&mut self, clients: &s3::Clients, servers: &[u32]) -> Result<()> {
-        until(|| small::each(clients, "warm", (4 * CLIENTS, FILES), s3::put)).await?;
+        retry_until_ok(|| small::time_calls(clients, "warm", 4 * CLIENTS, FILES, s3::put)).await?;
         s3::put_in_parts(&clients[0], "warm", LARGE / 8, 8 << 20).await?;
 
-        for work in Work::ALL {
+        for work in Workload::ALL {
             machine::empty_page_cache()?;
             let before = totals(servers)?;
             let started = Instant::now();
@@ -143,7 +143,7 @@ impl Results {
             let cost = Cost {
                 seconds,
                 cpu_seconds: after[0] - before[0],
-                written: after[1] - before[1],
+                written_bytes: after[1] - before[1],
             };
             eprintln!("  {}: {}", work.name(), work.describe(cost));
             self.costs.entry(work).or_default().push(cost);
@@ -186,12 +186,12 @@ impl Results {
         measured
     }
 
-    fn median(&self, work: Work) -> Cost {
+    fn median(&self, work: Workload) -> Cost {
         let of = |field: fn(&Cost) -> f64| median(self.costs[&work].iter().map(field).collect());
         Cost {
             seconds: of(|cost| cost.seconds),
             cpu_seconds: of(|cost| cost.cpu_seconds),
-            written: of(|cost| cost.written),
+            written_bytes: of(|cost| cost.written_bytes),
         }
     }
 }
@@ -240,7 +240,7 @@ pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report
     let stores = std::env::var("WMALL_STORES").unwrap_or("rs:4+2,MinIO,3x,Ceph".into());
 
     // The stores take turns, so that a change in the machine's speed affects all of them.
-    let mut all: BTreeMap<&str, Results> = BTreeMap::new();
+    let mut all: BTreeMap<&str, StoreResults> = BTreeMap::new();
     for store in (0..env_or("WMALL_RUNS", RUNS as u64)).flat_map(|_| stores.split(',')) {
         eprintln!("{store}");
         let home = tempfile::tempdir_in(directory.canonicalize()?)?;
@@ -278,7 +278,7 @@ pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report
     let mut rows = Vec::new();
     for (scheme, peer, targets) in pairs {
         let Some(own) = all.get(scheme) else { continue };
-        for (work, target) in Work::ALL.into_iter().zip(targets) {
+        for (work, target) in Workload::ALL.into_iter().zip(targets) {
             let Some(theirs) = all.get(peer).map(|results| results.median(work)) else {
                 continue;
             };
@@ -305,7 +305,8 @@ pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report
             }
         }
 
-        let ratio = own.median(Work::LargePut).seconds / own.median(Work::UnalignedPut).seconds;
+        let ratio =
+            own.median(Workload::LargePut).seconds / own.median(Workload::UnalignedPut).seconds;
         report.share(
             scheme,
             "parts of 5 MiB".into(),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use object_store::{Certificate, ClientOptions};
 
-use super::{run_to_end, s3, until};
+use super::{retry_until_ok, run_to_end, s3};
 use crate::machine;
 use crate::small::CLIENTS;
 
@@ -56,7 +56,7 @@ impl Https {
 
     /// Creates the bucket in another store, as soon as that store has started.
     pub(super) async fn create_bucket(&self, port: u16) -> Result<()> {
-        until(|| async {
+        retry_until_ok(|| async {
             let mut curl = Command::new("curl");
             curl.args([
                 "-fsS",

@@ -6,11 +6,11 @@ use std::process::Command;
 use anyhow::Result;
 
 use super::https::{Https, KEY, url};
-use super::{Processes, ports};
+use super::{Processes, free_ports};
 
 /// Returns the processes, and the S3 port of the first.
 pub(super) fn up(directory: &Path, https: &Https) -> Result<(Processes, u16)> {
-    let ports: [u16; 6] = ports()?;
+    let ports: [u16; 6] = free_ports()?;
     let drives = ports.map(|port| format!("{}{}/drive-{port}", url(port), directory.display()));
 
     let mut processes = Processes::default();

@@ -22,18 +22,18 @@ use rustix::net::sockopt::set_tcp_nodelay;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 /// Time limit for a system to start.
-const START: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the puts and gets per second of SeaweedFS's native HTTP API with fsync, for `files` small files.
 pub(crate) async fn seaweed_native(directory: &Path, files: usize) -> Result<[f64; 2]> {
-    let weed = program("weed").context("SeaweedFS is not installed; run `make peers`")?;
+    let weed = find_program("weed").context("SeaweedFS is not installed; run `make peers`")?;
     let rates = seaweed::native(&weed, directory, files).await?;
     std::fs::remove_dir_all(directory)?;
     Ok(rates)
 }
 
 /// Finds a program in `PATH`.
-fn program(name: &str) -> Option<PathBuf> {
+fn find_program(name: &str) -> Option<PathBuf> {
     std::env::split_paths(&std::env::var_os("PATH")?)
         .map(|dir| dir.join(name))
         .find(|path| path.is_file())
@@ -105,7 +105,7 @@ impl Drop for Processes {
 }
 
 /// Returns `N` ports that were free at the time of the call.
-fn ports<const N: usize>() -> Result<[u16; N]> {
+fn free_ports<const N: usize>() -> Result<[u16; N]> {
     let bound: Vec<TcpListener> = (0..N)
         .map(|_| TcpListener::bind("127.0.0.1:0"))
         .collect::<Result<_, _>>()?;
@@ -116,13 +116,15 @@ fn ports<const N: usize>() -> Result<[u16; N]> {
     Ok(ports)
 }
 
-/// Retries `attempt` until it succeeds or `START` elapses.
-async fn until<T, F: Future<Output = Result<T>>>(mut attempt: impl FnMut() -> F) -> Result<T> {
+/// Retries `attempt` until it succeeds or `START_TIMEOUT` elapses.
+async fn retry_until_ok<T, F: Future<Output = Result<T>>>(
+    mut attempt: impl FnMut() -> F,
+) -> Result<T> {
     let started = Instant::now();
     loop {
         match attempt().await {
             Ok(value) => return Ok(value),
-            Err(error) if started.elapsed() > START => return Err(error),
+            Err(error) if started.elapsed() > START_TIMEOUT => return Err(error),
             Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
         }
     }

@@ -10,14 +10,14 @@ use object_store::path::Path;
 use object_store::{ObjectStoreExt, WriteMultipart};
 use tokio::io::AsyncReadExt;
 
-use crate::large::Generated;
+use crate::large::GeneratedReader;
 use crate::small::{self, SIZE};
 
 pub(super) const BUCKET: &str = "bench";
 pub(super) const LARGE: u64 = 1 << 30;
 /// Size of a multipart upload's parts in bytes, and number of parts in flight: the defaults of the AWS CLI.
-const PART: usize = 8 << 20;
-const PARTS: usize = 10;
+const PART_BYTES: usize = 8 << 20;
+const PARTS_IN_FLIGHT: usize = 10;
 
 /// One client per concurrent caller.
 pub(super) type Clients = Vec<Arc<AmazonS3>>;
@@ -46,7 +46,7 @@ pub(super) fn builder(region: &str, (id, secret): (&str, &str)) -> AmazonS3Build
 /// Uploads the object `large` in parts, and returns the bytes per second.
 pub(super) async fn put_large(store: &AmazonS3) -> Result<f64> {
     let started = Instant::now();
-    put_in_parts(store, "large", LARGE, PART).await?;
+    put_in_parts(store, "large", LARGE, PART_BYTES).await?;
     Ok(LARGE as f64 / started.elapsed().as_secs_f64())
 }
 
@@ -59,7 +59,7 @@ pub(super) async fn put_in_parts(
 ) -> Result<()> {
     let mut upload =
         WriteMultipart::new_with_chunk_size(store.put_multipart(&name.into()).await?, part_bytes);
-    let mut source = Generated::new(size + part_bytes as u64, size);
+    let mut source = GeneratedReader::new(size + part_bytes as u64, size);
     let mut part = vec![0; 1 << 20];
 
     loop {
@@ -67,7 +67,7 @@ pub(super) async fn put_in_parts(
         if read == 0 {
             break;
         }
-        upload.wait_for_capacity(PARTS).await?;
+        upload.wait_for_capacity(PARTS_IN_FLIGHT).await?;
         upload.write(&part[..read]);
     }
 

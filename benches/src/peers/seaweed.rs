@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex};
 use anyhow::{Context, Result, ensure};
 use reqwest::Client;
 
-use super::{Processes, ports, until};
+use super::{Processes, free_ports, retry_until_ok};
 use crate::small::{self, CLIENTS, SIZE};
 
 /// Replication setting: copies on two more servers in the same rack, three in total.
-const COPIES: &str = "002";
+const REPLICATION: &str = "002";
 
 /// A running SeaweedFS, which is killed on drop.
 struct Seaweed<'a> {
@@ -34,10 +34,10 @@ impl<'a> Seaweed<'a> {
             weed,
             directory,
             processes: Processes::default(),
-            master: ports()?,
+            master: free_ports()?,
         };
 
-        let copies = format!("-defaultReplication={COPIES}");
+        let copies = format!("-defaultReplication={REPLICATION}");
         cluster.start(
             "master",
             cluster.master,
@@ -48,7 +48,7 @@ impl<'a> Seaweed<'a> {
         for server in 1..=3 {
             cluster.start(
                 &format!("volume-{server}"),
-                ports()?,
+                free_ports()?,
                 &["-dir=.", "-max=30", &master],
             )?;
         }
@@ -58,7 +58,7 @@ impl<'a> Seaweed<'a> {
             client: Client::new(),
             files: Arc::default(),
         };
-        until(|| client.assign())
+        retry_until_ok(|| client.assign())
             .await
             .context("no volume server has joined")?;
         Ok((cluster, client))
@@ -85,10 +85,11 @@ pub(super) async fn native(weed: &Path, directory: &Path, files: usize) -> Resul
     let (_cluster, client) = Seaweed::up(weed, directory).await?;
     let clients = vec![client; CLIENTS];
     // A new master rejects some requests while it creates its volumes.
-    until(|| small::each(&clients, "warm", (32 * CLIENTS, files), NativeClient::put)).await?;
+    retry_until_ok(|| small::time_calls(&clients, "warm", 32 * CLIENTS, files, NativeClient::put))
+        .await?;
 
-    let puts = small::each(&clients, "file", (files, files), NativeClient::put).await?;
-    let gets = small::each(&clients, "file", (files, files), NativeClient::get).await?;
+    let puts = small::time_calls(&clients, "file", files, files, NativeClient::put).await?;
+    let gets = small::time_calls(&clients, "file", files, files, NativeClient::get).await?;
     Ok([puts.per_second, gets.per_second])
 }
 
@@ -118,11 +119,11 @@ impl NativeClient {
     async fn put(self, name: String) -> Result<()> {
         let place = self.assign().await?;
         let url = format!("{place}?fsync=true");
-        let form = "application/octet-stream";
+        let content_type = "application/octet-stream";
         let put = self
             .client
             .put(url)
-            .header("content-type", form)
+            .header("content-type", content_type)
             .body(small::content(&name));
 
         let answer = put.send().await?;

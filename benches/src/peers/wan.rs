@@ -11,7 +11,7 @@ use wmall_client::{ChainClient, ClientConfig};
 use wmall_tests::bytes;
 use wmall_tests::s3::S3;
 use wmall_tests::sites::{OFFICE, Sites};
-use wmall_tests::wan::{Quality, SITES, Wan, at, ip};
+use wmall_tests::wan::{LinkQuality, SITES, Wan, at, ip};
 
 use super::garage::{self, Node};
 use crate::report::Report;
@@ -32,7 +32,7 @@ fn median_seconds(samples: u64, mut work: impl FnMut(u64)) -> f64 {
     times[times.len() / 2].as_secs_f64()
 }
 
-fn mbit(length: usize, mut transfer: impl FnMut()) -> f64 {
+fn mbit_per_second(length: usize, mut transfer: impl FnMut()) -> f64 {
     length as f64 * 8e-6 / median_seconds(crate::RUNS as u64, |_| transfer())
 }
 
@@ -40,9 +40,9 @@ fn mbit(length: usize, mut transfer: impl FnMut()) -> f64 {
 /// disk time cancel out in the difference.
 fn round_trips(wan: &Wan, mut work: impl FnMut(u64)) -> f64 {
     let [far, near] = [120, 60].map(|round_trip_ms| {
-        wan.set(Quality {
+        wan.set(LinkQuality {
             round_trip_ms,
-            ..Quality::CITIES
+            ..LinkQuality::CITIES
         });
         median_seconds(SAMPLES, |sample| work(round_trip_ms + sample))
     });
@@ -51,7 +51,7 @@ fn round_trips(wan: &Wan, mut work: impl FnMut(u64)) -> f64 {
 
 /// Returns the traffic between sites that `work` causes, as a multiple of the large file's size.
 /// Counts until the links are quiet again.
-fn copies(wan: &Wan, work: impl FnOnce()) -> f64 {
+fn traffic_multiple(wan: &Wan, work: impl FnOnce()) -> f64 {
     let before = wan.sent_bytes();
     work();
     while kilobytes_per_second(wan, 1) > 200.0 {}
@@ -91,7 +91,7 @@ fn s3_round_trips(wan: &Wan, site: usize, s3: &S3, bucket: &str) -> [f64; 2] {
 }
 
 pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
-    let sites = Sites::up(Quality::CITIES);
+    let sites = Sites::up(LinkQuality::CITIES);
     sites.start_chain();
 
     // The clients are not at the leader's site.
@@ -103,7 +103,7 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
     let mut traffic = |what: &str, wanted: f64, work: &dyn Fn()| {
         report.at_most(
             &format!("traffic of {what}"),
-            100.0 * copies(&sites.wan, work),
+            100.0 * traffic_multiple(&sites.wan, work),
             wanted,
             "% of the file",
         );
@@ -124,12 +124,12 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
     });
 
     for (loss, wanted) in LOSSES {
-        sites.wan.set(Quality {
+        sites.wan.set(LinkQuality {
             loss,
-            ..Quality::CITIES
+            ..LinkQuality::CITIES
         });
-        let tcp = mbit(LARGE, || download_with_bbr(&content));
-        let own = mbit(LARGE, || get(OFFICE));
+        let tcp = mbit_per_second(LARGE, || download_with_bbr(&content));
+        let own = mbit_per_second(LARGE, || get(OFFICE));
         let what = format!("get of 32 MiB at {}% loss", 100.0 * loss);
         report.share(
             &what,
@@ -140,7 +140,7 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
         );
     }
 
-    sites.wan.set(Quality::CITIES);
+    sites.wan.set(LinkQuality::CITIES);
     report.at_most(
         "idle traffic of store, gateway and chain",
         kilobytes_per_second(&sites.wan, 30),
@@ -210,8 +210,8 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
 /// Measures Garage with a storage node at each of three sites, and a gateway node at the office.
 /// Garage uses the host's TCP settings.
 fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) -> Result<()> {
-    let program = super::program("garage").context("not installed; run `make peers`")?;
-    let wan = Wan::up(Quality::CITIES);
+    let program = super::find_program("garage").context("not installed; run `make peers`")?;
+    let wan = Wan::up(LinkQuality::CITIES);
     let nodes = SITES.map(|site| Node {
         site,
         rpc: format!("{}:3901", ip(site)),
@@ -248,24 +248,24 @@ fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) ->
         |name: &str, content: &[u8]| drop(at(2, || s3.put(&format!("/bench/{name}"), content)));
     add(
         "traffic of a put",
-        100.0 * copies(&wan, || put("large", content)),
+        100.0 * traffic_multiple(&wan, || put("large", content)),
         "% of the file",
     );
     add(
         "traffic of a get beside a copy",
-        100.0 * copies(&wan, || get(2, "large")),
+        100.0 * traffic_multiple(&wan, || get(2, "large")),
         "% of the file",
     );
     add(
         "traffic of a get without a copy",
-        100.0 * copies(&wan, || get(OFFICE, "large")),
+        100.0 * traffic_multiple(&wan, || get(OFFICE, "large")),
         "% of the file",
     );
 
     for (loss, _) in LOSSES {
-        wan.set(Quality {
+        wan.set(LinkQuality {
             loss,
-            ..Quality::CITIES
+            ..LinkQuality::CITIES
         });
         let seconds = median_seconds(1, |_| get(OFFICE, "large"));
         add(

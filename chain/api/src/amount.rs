@@ -7,7 +7,7 @@ pub fn parse_amount(text: &str, decimals: u8) -> Result<u64, String> {
     let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
     let width = usize::from(decimals);
 
-    let why = if text.contains(',') {
+    let message = if text.contains(',') {
         format!(
             "{text:?} has a comma, which is ambiguous between thousands and decimals; write 1000 or 2.50"
         )
@@ -29,5 +29,5 @@ pub fn parse_amount(text: &str, decimals: u8) -> Result<u64, String> {
             ),
         }
     };
-    Err(why)
+    Err(message)
 }

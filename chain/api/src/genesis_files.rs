@@ -12,8 +12,8 @@ pub struct GenesisFiles(GenesisDirectory);
 
 impl GenesisFiles {
     /// Creates a handle for a genesis directory, without accessing the disk.
-    pub fn new(folder: &Path) -> Self {
-        Self(GenesisDirectory::new(folder))
+    pub fn new(directory: &Path) -> Self {
+        Self(GenesisDirectory::new(directory))
     }
 
     /// Returns whether the directory contains `chain.toml`.
@@ -43,8 +43,8 @@ impl GenesisFiles {
     }
 
     /// Copies the genesis to a new directory. The copy is renamed into place once it is complete.
-    pub fn copy_to(&self, folder: &Path) -> Result<(), FileError> {
-        self.0.copy_to(folder)
+    pub fn copy_to(&self, destination: &Path) -> Result<(), FileError> {
+        self.0.copy_to(destination)
     }
 
     /// Reads all files, verifies every signature and returns the genesis. Validators are ordered by public
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_and_durations_have_units_and_a_file_without_them_is_the_same_chain() {
+    fn chain_file_parses_with_and_without_units() {
         let keys = [(); 2].map(|()| KeyFile::generate().unwrap());
         let file = ChainFile {
             archive: ArchiveEntry::Store(ArchiveRuleEntry::default()),
@@ -110,13 +110,13 @@ mod tests {
         let read = |text: &str| toml::from_str::<ChainFile>(text).map_err(|e| e.to_string());
         assert_eq!(read(&text), Ok(file.clone()));
 
-        for (written, former) in [
+        for (written, without_unit) in [
             ("segment_bytes = \"64MiB\"", "segment_bytes = 67108864"),
             ("segment_age = \"1h\"", "segment_ms = 3600000"),
             ("max_batch_bytes = \"256KiB\"", "max_batch_bytes = 262144"),
         ] {
             assert!(text.contains(written), "{text}");
-            assert_eq!(read(&text.replace(written, former)), Ok(file.clone()));
+            assert_eq!(read(&text.replace(written, without_unit)), Ok(file.clone()));
         }
 
         assert!(
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_validators_signatures_cover_the_sections() {
+    fn validator_signatures_cover_sections() {
         let keys = [(); 4].map(|()| KeyFile::generate().unwrap());
         let directory = tempfile::tempdir().unwrap();
         let files = GenesisFiles::new(directory.path());
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_protocol_is_written_as_an_upgrade_of_protocol_3() {
+    fn later_protocol_is_an_upgrade_of_protocol_3() {
         let keys = [(); 4].map(|()| KeyFile::generate().unwrap());
         // The last protocol in the range simulates a chain created by a future release.
         for protocol in 3..=wmall_ledger::NEWEST_PROTOCOL + 1 {
@@ -215,11 +215,11 @@ mod tests {
     }
 
     #[test]
-    fn members_add_themselves_in_any_order_and_see_one_chain() {
+    fn chain_id_is_independent_of_signing_order() {
         let keys: Vec<KeyFile> = (0..4).map(|_| KeyFile::generate().unwrap()).collect();
-        let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-        let chains = folders.each_ref().map(|folder| {
-            let files = GenesisFiles::new(folder.path());
+        let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+        let chains = directories.each_ref().map(|directory| {
+            let files = GenesisFiles::new(directory.path());
             files.create(&chain(&keys)).unwrap();
             files
         });
@@ -287,7 +287,7 @@ mod tests {
         );
 
         // A validator's signature is valid for only one `chain.toml`.
-        let path = folders[0].path().join(CHAIN);
+        let path = directories[0].path().join(CHAIN);
         let text = fs::read_to_string(&path)
             .unwrap()
             .replace("units = 5", "units = 6");

@@ -5,7 +5,7 @@ use std::path::Path;
 use wmall_chain_base::{FileError, KeyFile, read_secret, write_secret};
 use wmall_chain_runtime::points::MemberId;
 
-const HEAD: &str = "wmall member secret 1";
+const FILE_HEADER: &str = "wmall member secret 1";
 
 /// The key of the hash that hides a merchant's member numbers. It cannot sign anything.
 #[derive(Clone)]
@@ -27,7 +27,7 @@ impl MemberSecret {
     pub fn load(path: &Path) -> Result<Self, FileError> {
         read_secret(
             path,
-            HEAD,
+            FILE_HEADER,
             "not a member secret; `wmall points secret` saves one",
         )
         .map(Self)
@@ -35,7 +35,7 @@ impl MemberSecret {
 
     /// Writes the secret to a new file with mode 0600. Fails if the file exists.
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
-        write_secret(path, HEAD, self.0)
+        write_secret(path, FILE_HEADER, self.0)
     }
 
     /// Returns the public value that identifies the secret on the chain.

@@ -22,12 +22,12 @@ use crate::views::{
 type Parameter = (Value, Value);
 
 /// Collects methods, and the schemas that they share.
-struct Document {
+struct DocumentBuilder {
     schemas: SchemaGenerator,
     methods: Vec<Value>,
 }
 
-fn error(code: ApiCode) -> Value {
+fn describe_error(code: ApiCode) -> Value {
     let message = match code {
         NotFound => "this validator does not have the block, checkpoint or transaction",
         OutOfBounds => "the request exceeds a limit, or has an invalid argument",
@@ -41,7 +41,7 @@ fn error(code: ApiCode) -> Value {
     json!({ "code": code as i32, "message": message })
 }
 
-impl Document {
+impl DocumentBuilder {
     /// Describes a parameter of type `T`, which is required unless `T` is an `Option`.
     fn parameter<T: JsonSchema>(&mut self, name: &str, example: impl Into<Value>) -> Parameter {
         let required = !T::schema_name().starts_with("Nullable");
@@ -70,7 +70,7 @@ impl Document {
             "paramStructure": "either",
             "params": Vec::from_iter(parameters.iter().map(|(about, _)| about)),
             "result": { "name": "result", "schema": self.schemas.subschema_for::<T>() },
-            "errors": Vec::from_iter(errors.iter().copied().chain([Unavailable]).map(error)),
+            "errors": Vec::from_iter(errors.iter().copied().chain([Unavailable]).map(describe_error)),
             "examples": [{ "name": name, "params": example }],
         }))
     }
@@ -78,7 +78,8 @@ impl Document {
     /// Adds the methods that start and end a subscription. `x-notification` describes the messages in between.
     fn subscription<T: JsonSchema>(
         &mut self,
-        (subject, notification): (&str, &str),
+        subject: &str,
+        notification: &str,
         parameters: &[&Parameter],
         summary: &str,
     ) {
@@ -98,117 +99,117 @@ impl Document {
     }
 }
 
-fn add_transaction_methods(all: &mut Document, id: &Parameter) {
-    let transactions = all.parameter::<Vec<Bytes>>("transactions", ["AQ=="]);
+fn add_transaction_methods(document: &mut DocumentBuilder, id: &Parameter) {
+    let transactions = document.parameter::<Vec<Bytes>>("transactions", ["AQ=="]);
     let summary = "Submits up to 100 signed transactions to the mempool, and returns one result for each. Acceptance does \
                    not guarantee execution.";
-    all.method::<Vec<Submitted>>("submit", &[&transactions], &[OutOfBounds], summary);
+    document.method::<Vec<Submitted>>("submit", &[&transactions], &[OutOfBounds], summary);
 
-    let until = all.parameter::<Stage>("until", "final");
-    let timeout = all.parameter::<u64>("timeout_ms", 100);
+    let until = document.parameter::<Stage>("until", "final");
+    let timeout = document.parameter::<u64>("timeout_ms", 100);
     let summary = "Waits until a transaction reaches the given stage, for at most 60 seconds.";
-    all.method::<TransactionView>("wait", &[id, &until, &timeout], &[Timeout], summary);
+    document.method::<TransactionView>("wait", &[id, &until, &timeout], &[Timeout], summary);
 
     let summary = "Returns a recent transaction with its stage and result, and a proof of its receipt if it is final.";
-    all.method::<TransactionView>("transaction", &[id], &[NotFound], summary);
+    document.method::<TransactionView>("transaction", &[id], &[NotFound], summary);
 
     let summary = "Returns an executed transaction and its receipt as JSON.";
-    all.method::<DecodedView>("receipt", &[id], &[NotFound, Pending], summary);
+    document.method::<DecodedView>("receipt", &[id], &[NotFound, Pending], summary);
 
     let summary = "Reports whether a transaction is pending, ordered, final, dropped, expired or unknown at this validator.";
-    all.method::<LookupView>("lookup", &[id], &[], summary);
+    document.method::<LookupView>("lookup", &[id], &[], summary);
 
     let summary = "Returns a proof that a transaction is in a committed block. Available only until it is final.";
-    all.method::<Bytes>("orderProof", &[id], &[NotFound], summary);
+    document.method::<Bytes>("orderProof", &[id], &[NotFound], summary);
 
-    let draft = all.parameter::<Bytes>("transaction", "AQ==");
+    let draft = document.parameter::<Bytes>("transaction", "AQ==");
     let summary = "Simulates a transaction against the current state and returns its fee and result code. Signatures are \
                    not verified.";
-    all.method::<EstimateView>("estimate", &[&draft], &[OutOfBounds], summary);
+    document.method::<EstimateView>("estimate", &[&draft], &[OutOfBounds], summary);
 
     let summary = "Like `chain_estimate`, and adds a human-readable reason for a failure.";
-    all.method::<SimulationView>("simulate", &[&draft], &[OutOfBounds], summary);
+    document.method::<SimulationView>("simulate", &[&draft], &[OutOfBounds], summary);
 
     let summary = "Like `chain_simulate`, and adds the name, hint and data of a failure.";
-    all.method::<PreviewView>("preview", &[&draft], &[OutOfBounds], summary);
+    document.method::<PreviewView>("preview", &[&draft], &[OutOfBounds], summary);
 }
 
-fn add_state_methods(all: &mut Document, id: &Parameter) {
-    let after = all.parameter::<Option<u32>>("after", Value::Null);
+fn add_state_methods(document: &mut DocumentBuilder, id: &Parameter) {
+    let after = document.parameter::<Option<u32>>("after", Value::Null);
     let summary = "Returns an account's nonces and up to 1,000 balances. Pass the result's `next` as `after` for the next \
                    page.";
-    all.method::<AccountView>("account", &[id, &after], &[], summary);
+    document.method::<AccountView>("account", &[id, &after], &[], summary);
 
     let summary = "Returns a proof of all balances of an account that holds at most 10,000 assets.";
-    all.method::<ProofView>("accountProof", &[id], &[NotFound, OutOfBounds], summary);
+    document.method::<ProofView>("accountProof", &[id], &[NotFound, OutOfBounds], summary);
 
-    let from = all.parameter::<Option<Hex>>("from", Value::Null);
+    let from = document.parameter::<Option<Hex>>("from", Value::Null);
     let summary = "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.";
-    all.method::<ProofView>("accountPage", &[id, &from], &[NotFound], summary);
+    document.method::<ProofView>("accountPage", &[id, &from], &[NotFound], summary);
 
-    let asset = all.parameter::<Option<u32>>("asset", 0);
+    let asset = document.parameter::<Option<u32>>("asset", 0);
     let summary = "Returns a proof of an account's balance of one asset, or of its keys and nonces without an asset.";
-    all.method::<ProofView>("entryProof", &[id, &asset], &[NotFound], summary);
+    document.method::<ProofView>("entryProof", &[id, &asset], &[NotFound], summary);
 
     let summary = "Returns an account's encoded holding of one asset, or of all, as inherited from the predecessor chain.";
-    all.method::<Vec<Bytes>>("inheritedHoldings", &[id, &asset], &[OutOfBounds], summary);
+    document.method::<Vec<Bytes>>("inheritedHoldings", &[id, &asset], &[OutOfBounds], summary);
 
     let summary = "Returns a page of all inherited balances. Pass the result's `next` as `from` for the next page.";
-    all.method::<InheritedBalancesView>("inheritedBalances", &[&from], &[], summary);
+    document.method::<InheritedBalancesView>("inheritedBalances", &[&from], &[], summary);
 
     let summary = "Returns the encoded checkpoint of the predecessor chain from which this chain starts, or null.";
-    all.method::<Option<Bytes>>("inheritedCheckpoint", &[], &[], summary);
+    document.method::<Option<Bytes>>("inheritedCheckpoint", &[], &[], summary);
 
-    let key = all.parameter::<Hex>("key", id.1.clone());
+    let key = document.parameter::<Hex>("key", id.1.clone());
     let summary = "Returns a proof of the value at any state key, such as a table entry, or that the key is absent.";
-    all.method::<ProofView>("stateProof", &[&key], &[NotFound], summary);
+    document.method::<ProofView>("stateProof", &[&key], &[NotFound], summary);
 
-    let module = all.parameter::<String>("module", "issuers");
-    let query = all.parameter::<Value>("query", json!({ "symbol": "POINTS" }));
+    let module = document.parameter::<String>("module", "issuers");
+    let query = document.parameter::<Value>("query", json!({ "symbol": "POINTS" }));
     let summary =
         "Runs a module's query on the latest state, without a proof. `x-modules` has the schemas.";
-    all.method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
+    document.method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
 
-    let asset = all.parameter::<u32>("asset", 0);
-    let after = all.parameter::<Option<Hex>>("after", Value::Null);
-    all.method::<crate::views::HoldersView>(
+    let asset = document.parameter::<u32>("asset", 0);
+    let after = document.parameter::<Option<Hex>>("after", Value::Null);
+    document.method::<crate::views::HoldersView>(
         "holders",
         &[&asset, &after],
         &[],
         "Returns up to 1,000 holders of an asset.",
     );
 
-    all.method::<ValidatorsView>(
+    document.method::<ValidatorsView>(
         "validators",
         &[],
         &[],
         "Returns the validator set of the current epoch.",
     );
-    all.method::<Vec<wmall_chain_base::LinkView>>(
+    document.method::<Vec<wmall_chain_base::LinkView>>(
         "links",
         &[],
         &[],
         "Returns the round trip, loss and MTU of this node's connection to each validator.",
     );
-    all.method::<wmall_chain_base::BacklogView>(
+    document.method::<wmall_chain_base::BacklogView>(
         "backlog",
         &[],
         &[],
         "Returns the ledger's late and failed work.",
     );
-    all.method::<Option<String>>(
+    document.method::<Option<String>>(
         "invariants",
         &[],
         &[OutOfBounds],
         "Returns the first broken invariant, or null.",
     );
-    all.method::<ParametersView>(
+    document.method::<ParametersView>(
         "parameters",
         &[],
         &[],
         "Returns the chain parameters in force, including fees.",
     );
-    all.method::<Vec<ModuleParameterView>>(
+    document.method::<Vec<ModuleParameterView>>(
         "moduleParameters",
         &[],
         &[],
@@ -216,51 +217,53 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
     );
 }
 
-fn add_history_methods(all: &mut Document) {
-    let height = all.parameter::<Option<u64>>("height", 1);
+fn add_history_methods(document: &mut DocumentBuilder) {
+    let height = document.parameter::<Option<u64>>("height", 1);
     let summary = "Returns the block at a height, or the latest block if the height is omitted.";
-    all.method::<BlockView>("block", &[&height], &[NotFound], summary);
+    document.method::<BlockView>("block", &[&height], &[NotFound], summary);
 
-    let height = all.parameter::<u64>("height", 1);
-    all.method::<Bytes>(
+    let height = document.parameter::<u64>("height", 1);
+    document.method::<Bytes>(
         "blockProof",
         &[&height],
         &[NotFound],
         "Returns a complete final block with its proof.",
     );
 
-    let from = all.parameter::<u64>("from", 1);
-    let limit = all.parameter::<u32>("limit", 10);
+    let from = document.parameter::<u64>("from", 1);
+    let limit = document.parameter::<u32>("limit", 10);
     let summary = "Returns up to 100 consecutive blocks, starting at a height.";
-    all.method::<Vec<BlockView>>("blocks", &[&from, &limit], &[], summary);
-    all.subscription::<BlockView>(
-        ("Blocks", "newBlock"),
+    document.method::<Vec<BlockView>>("blocks", &[&from, &limit], &[], summary);
+    document.subscription::<BlockView>(
+        "Blocks",
+        "newBlock",
         &[&from],
         "Streams final blocks without gaps.",
     );
 
-    let ends = all.parameter::<Option<u64>>("ends", Value::Null);
+    let ends = document.parameter::<Option<u64>>("ends", Value::Null);
     let summary = "Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if it is omitted.";
-    all.method::<Bytes>("checkpoint", &[&ends], &[NotFound], summary);
+    document.method::<Bytes>("checkpoint", &[&ends], &[NotFound], summary);
 
-    let of = all.parameter::<Subject>("of", json!({ "topic": "invoices" }));
-    let from = all.parameter::<PlaceView>("from", json!(PlaceView::default()));
+    let of = document.parameter::<Subject>("of", json!({ "topic": "invoices" }));
+    let from = document.parameter::<PlaceView>("from", json!(PlaceView::default()));
     let summary = "Returns up to 100 final transactions of an account or topic, starting at a position. Requires a \
                    validator with a transaction index.";
-    all.method::<HistoryView>("history", &[&of, &from, &limit], &[], summary);
-    all.subscription::<EntryView>(
-        ("History", "newEntry"),
+    document.method::<HistoryView>("history", &[&of, &from, &limit], &[], summary);
+    document.subscription::<EntryView>(
+        "History",
+        "newEntry",
         &[&of, &from],
         "Streams a history without gaps.",
     );
 
-    let of = all.parameter::<Feed>("of", json!({ "supply": 0 }));
-    let filter = all.parameter::<ActivityFilter>("filter", json!({ "direction": "in" }));
+    let of = document.parameter::<Feed>("of", json!({ "supply": 0 }));
+    let filter = document.parameter::<ActivityFilter>("filter", json!({ "direction": "in" }));
     let summary = "Returns up to 100 final entries of a feed, newest first, with running balances. Requires a validator \
                    with a transaction index.";
-    all.method::<ActivityView>("activity", &[&of, &filter, &limit], &[], summary);
+    document.method::<ActivityView>("activity", &[&of, &filter, &limit], &[], summary);
 
-    all.method::<Bytes>(
+    document.method::<Bytes>(
         "genesis",
         &[],
         &[],
@@ -273,39 +276,39 @@ fn add_history_methods(all: &mut Document) {
 pub fn openrpc() -> Value {
     let mut settings = SchemaSettings::draft07();
     settings.definitions_path = "/components/schemas".into();
-    let mut all = Document {
+    let mut document = DocumentBuilder {
         schemas: settings.into_generator(),
         methods: Vec::new(),
     };
 
-    all.method::<StatusView>("status", &[], &[], "Returns this validator's status.");
-    let id = all.parameter::<Hex>("id", "5a".repeat(32));
-    add_transaction_methods(&mut all, &id);
-    add_state_methods(&mut all, &id);
-    add_history_methods(&mut all);
+    document.method::<StatusView>("status", &[], &[], "Returns this validator's status.");
+    let id = document.parameter::<Hex>("id", "5a".repeat(32));
+    add_transaction_methods(&mut document, &id);
+    add_state_methods(&mut document, &id);
+    add_history_methods(&mut document);
 
     let summary =
         "Returns this validator's settings, metrics and recent log lines. Operators only.";
-    all.method::<ReportView>("report", &[], &[Denied], summary);
+    document.method::<ReportView>("report", &[], &[Denied], summary);
 
-    let key = all.parameter::<String>("key", "log.filter");
-    let value = all.parameter::<String>("value", "info");
+    let key = document.parameter::<String>("key", "log.filter");
+    let value = document.parameter::<String>("value", "info");
     let summary = "Changes a setting until the validator restarts or reloads its configuration. Operators only.";
-    all.method::<()>(
+    document.method::<()>(
         "changeSetting",
         &[&key, &value],
         &[Denied, OutOfBounds],
         summary,
     );
 
-    all.method::<Value>("discover", &[], &[], "Returns this OpenRPC document.");
+    document.method::<Value>("discover", &[], &[], "Returns this OpenRPC document.");
 
-    let modules = wmall_chain_runtime::schemas(&mut all.schemas);
+    let modules = wmall_chain_runtime::schemas(&mut document.schemas);
     json!({
         "openrpc": "1.3.2",
         "info": { "title": "Wmall chain", "version": env!("CARGO_PKG_VERSION") },
-        "methods": all.methods,
-        "components": { "schemas": all.schemas.take_definitions(true) },
+        "methods": document.methods,
+        "components": { "schemas": document.schemas.take_definitions(true) },
         "x-modules": modules,
     })
 }
@@ -317,20 +320,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_document_has_every_method_and_every_schema() {
+    fn document_has_every_method_and_schema() {
         let document = openrpc();
         let text = document.to_string();
         let methods = document["methods"].as_array().unwrap();
 
-        let named: BTreeSet<&str> = methods
+        let documented: BTreeSet<&str> = methods
             .iter()
             .map(|m| m["name"].as_str().unwrap().strip_prefix("chain_").unwrap())
             .collect();
         let source = ["name = \"", "unsubscribe = \""]
             .iter()
             .flat_map(|mark| include_str!("rpc.rs").split(*mark).skip(1));
-        let there: BTreeSet<&str> = source.map(|rest| rest.split_once('"').unwrap().0).collect();
-        assert_eq!(named, there);
+        let declared: BTreeSet<&str> = source.map(|rest| rest.split_once('"').unwrap().0).collect();
+        assert_eq!(documented, declared);
 
         for reference in text.split("\"#/components/schemas/").skip(1) {
             let name = reference.split_once('"').unwrap().0;

@@ -32,7 +32,7 @@ impl StoredBlock {
         let Header {
             epoch, sequence, ..
         } = self.header;
-        proposal_of((epoch, sequence, self.proposed_ms), &self.batches)
+        build_proposal(epoch, sequence, self.proposed_ms, &self.batches)
     }
 
     /// Returns the total size of the batch payloads in bytes.
@@ -42,8 +42,10 @@ impl StoredBlock {
 }
 
 /// Builds the proposal for `batches` with the given epoch, sequence and time.
-pub(crate) fn proposal_of(
-    (epoch, sequence, time_ms): (Epoch, Sequence, u64),
+pub(crate) fn build_proposal(
+    epoch: Epoch,
+    sequence: Sequence,
+    time_ms: u64,
     batches: &[StoredBatch],
 ) -> Proposal {
     let digest = |batch: &StoredBatch| Batch::digest_of(&batch.origin, &batch.payload);

@@ -30,12 +30,17 @@ impl Open {
 /// Returns how many milliseconds validator `seat` waits before writing the file that starts at block `first`,
 /// if the file does not exist by then. Validators take turns, and the first turn rotates with each checkpoint
 /// interval.
-pub fn turn_delay_ms(first: Sequence, seat: u16, size: usize, checkpoint_interval: u64) -> u64 {
-    let size = (size as u64).max(1);
-    let number = first.0.checked_div(checkpoint_interval).unwrap_or(0);
-    let ahead = size.saturating_sub(number.checked_rem(size).unwrap_or(0));
+pub fn turn_delay_ms(
+    first: Sequence,
+    seat: u16,
+    validator_count: usize,
+    checkpoint_interval: u64,
+) -> u64 {
+    let size = (validator_count as u64).max(1);
+    let interval_number = first.0.checked_div(checkpoint_interval).unwrap_or(0);
+    let rotation = size.saturating_sub(interval_number.checked_rem(size).unwrap_or(0));
 
-    let turn = ahead
+    let turn = rotation
         .saturating_add(u64::from(seat))
         .checked_rem(size)
         .unwrap_or(0);

@@ -18,14 +18,14 @@ pub type CutPart = (KeyRange, Vec<Leaf>);
 /// Receives leaves in key order and emits parts. Holds at most one part in memory.
 pub struct PartCutter {
     /// The prefix length, in bits, of a range that has not been split.
-    bits: u16,
+    min_depth: u16,
     max_bytes: usize,
     range: KeyRange,
     leaves: Vec<Leaf>,
     bytes: usize,
 }
 
-fn size((_, value): &Leaf) -> usize {
+fn encoded_size((_, value): &Leaf) -> usize {
     LEAF_HEADER_BYTES + value.len()
 }
 
@@ -34,7 +34,7 @@ impl PartCutter {
     pub fn new(leaves: u64, max_bytes: usize) -> Self {
         let bits = part_bits(leaves).into();
         Self {
-            bits,
+            min_depth: bits,
             max_bytes,
             range: KeyRange {
                 first: [0; 32],
@@ -49,12 +49,12 @@ impl PartCutter {
     pub fn push(&mut self, leaf: Leaf) -> Vec<CutPart> {
         let key = leaf.0;
         let mut done = Vec::new();
-        self.bytes += size(&leaf);
+        self.bytes += encoded_size(&leaf);
         self.leaves.push(leaf);
 
         loop {
             if !self.range.contains(&key) {
-                done.push(self.take());
+                done.push(self.take_part());
                 // Only an unsorted input runs out of ranges. Its parts fail the check against the root.
                 if !self.advance() {
                     return done;
@@ -70,21 +70,21 @@ impl PartCutter {
 
     /// Returns the remaining parts.
     pub fn finish(mut self) -> Vec<CutPart> {
-        let mut done = vec![self.take()];
+        let mut done = vec![self.take_part()];
         while self.advance() {
-            done.push(self.take());
+            done.push(self.take_part());
         }
         done
     }
 
     /// Removes the leaves of the current range from the buffer.
-    fn take(&mut self) -> CutPart {
+    fn take_part(&mut self) -> CutPart {
         let rest = self.leaves.split_off(
             self.leaves
                 .partition_point(|(key, _)| self.range.contains(key)),
         );
         let leaves = std::mem::replace(&mut self.leaves, rest);
-        self.bytes -= leaves.iter().map(size).sum::<usize>();
+        self.bytes -= leaves.iter().map(encoded_size).sum::<usize>();
         (self.range, leaves)
     }
 
@@ -95,7 +95,7 @@ impl PartCutter {
         };
 
         self.range = KeyRange {
-            depth: next.depth.max(self.bits),
+            depth: next.depth.max(self.min_depth),
             ..next
         };
         true
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_stay_within_the_limit_and_prove_the_root_however_keys_cluster() {
+    fn clustered_keys_yield_bounded_provable_parts() {
         for (count, shared, claimed) in [
             (0, 0, 0),
             (1, 0, 1),
@@ -149,7 +149,7 @@ mod tests {
             assert!(
                 parts
                     .iter()
-                    .all(|(_, leaves)| leaves.iter().map(size).sum::<usize>() <= 5_000)
+                    .all(|(_, leaves)| leaves.iter().map(encoded_size).sum::<usize>() <= 5_000)
             );
             assert_eq!(
                 parts.iter().map(|(_, leaves)| leaves.len()).sum::<usize>(),

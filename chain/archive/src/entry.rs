@@ -11,7 +11,7 @@ use crate::error::BadSegment;
 
 /// Maximum size of an encoded block in bytes. Its batches take at most 32 MiB, and its receipts less than
 /// that.
-pub(crate) const MAX_ENTRY: usize = 128 << 20;
+pub(crate) const MAX_ENTRY_BYTES: usize = 128 << 20;
 
 /// A receipt without the transaction's id.
 #[derive(Debug, Encode, Decode)]
@@ -24,7 +24,7 @@ struct BareReceipt {
 /// A block as stored in a segment. An idle block takes at most 24 bytes, including its length prefix and
 /// table entry.
 #[derive(Debug, Encode, Decode)]
-pub(crate) struct Entry {
+pub(crate) struct BlockEntry {
     epoch: u64,
     /// Proposal time relative to the segment's start time, in milliseconds.
     since_ms: i64,
@@ -37,7 +37,7 @@ pub(crate) struct Entry {
 }
 
 /// The contents of an entry, with the transaction ids restored in the receipts.
-pub(crate) struct Opened {
+pub(crate) struct ExpandedEntry {
     pub(crate) epoch: u64,
     pub(crate) proposed_ms: u64,
     pub(crate) writes: Option<Digest>,
@@ -45,24 +45,31 @@ pub(crate) struct Opened {
     pub(crate) receipts: Vec<Receipt>,
 }
 
-fn config() -> Configuration<LittleEndian, Varint, Limit<MAX_ENTRY>> {
-    bincode::config::standard().with_limit::<MAX_ENTRY>()
+fn config() -> Configuration<LittleEndian, Varint, Limit<MAX_ENTRY_BYTES>> {
+    bincode::config::standard().with_limit::<MAX_ENTRY_BYTES>()
 }
 
-fn ids(sequence: Sequence, batches: &[StoredBatch]) -> Result<Vec<TransactionId>, BadSegment> {
+fn transaction_ids(
+    sequence: Sequence,
+    batches: &[StoredBatch],
+) -> Result<Vec<TransactionId>, BadSegment> {
     let mut all = Vec::new();
     for batch in batches {
-        let wrong = |e| BadSegment::Batch(sequence, e);
-        for bytes in split_batch(&batch.payload).map_err(wrong)? {
-            all.push(Transaction::read(bytes).map_err(wrong)?.1);
+        let bad_batch = |e| BadSegment::Batch(sequence, e);
+        for bytes in split_batch(&batch.payload).map_err(bad_batch)? {
+            all.push(Transaction::read(bytes).map_err(bad_batch)?.1);
         }
     }
     Ok(all)
 }
 
-impl Entry {
+impl BlockEntry {
     /// Converts a block to an entry. `is_idle` means that the block only updated the block history.
-    pub(crate) fn of(block: StoredBlock, start_ms: u64, is_idle: bool) -> Result<Self, BadSegment> {
+    pub(crate) fn from_block(
+        block: StoredBlock,
+        start_ms: u64,
+        is_idle: bool,
+    ) -> Result<Self, BadSegment> {
         let StoredBlock {
             proposed_ms,
             header,
@@ -70,12 +77,12 @@ impl Entry {
             receipts,
         } = block;
 
-        let mut having = receipts.iter().map(|receipt| receipt.id).peekable();
-        let ids = ids(header.sequence, &batches)?;
+        let mut receipt_ids = receipts.iter().map(|receipt| receipt.id).peekable();
+        let ids = transaction_ids(header.sequence, &batches)?;
         // Receipts are in the order of the transactions.
         let skipped = (0..)
             .zip(&ids)
-            .filter(|(_, id)| having.next_if_eq(id).is_none());
+            .filter(|(_, id)| receipt_ids.next_if_eq(id).is_none());
         let skipped = skipped.map(|(number, _)| number).collect();
 
         let bare = |Receipt {
@@ -97,19 +104,23 @@ impl Entry {
     }
 
     pub(crate) fn decode(bytes: &[u8], sequence: Sequence) -> Result<Self, BadSegment> {
-        let wrong = |why: String| BadSegment::Block(sequence, why);
+        let bad_block = |why: String| BadSegment::Block(sequence, why);
         let (entry, used) = bincode::decode_from_slice(bytes, config())
-            .map_err(|e| wrong(wmall_rbft::describe_decode_error(e)))?;
+            .map_err(|e| bad_block(wmall_rbft::describe_decode_error(e)))?;
 
         if used == bytes.len() {
             Ok(entry)
         } else {
-            Err(wrong("unexpected trailing bytes".into()))
+            Err(bad_block("unexpected trailing bytes".into()))
         }
     }
 
     /// Expands the entry, restoring the transaction id of each receipt.
-    pub(crate) fn open(self, start_ms: u64, sequence: Sequence) -> Result<Opened, BadSegment> {
+    pub(crate) fn expand(
+        self,
+        start_ms: u64,
+        sequence: Sequence,
+    ) -> Result<ExpandedEntry, BadSegment> {
         let Self {
             epoch,
             since_ms,
@@ -119,9 +130,9 @@ impl Entry {
             receipts,
         } = self;
 
-        let ids = ids(sequence, &batches)?;
+        let ids = transaction_ids(sequence, &batches)?;
         let mut skipped = skipped.into_iter().peekable();
-        let having: Vec<_> = (0..)
+        let executed: Vec<_> = (0..)
             .zip(ids)
             .filter(|(number, _)| skipped.next_if_eq(number).is_none())
             .collect();
@@ -132,13 +143,13 @@ impl Entry {
                 "the receipts do not match the transactions".into(),
             )
         };
-        if having.len() > receipts.len() || skipped.peek().is_some() {
+        if executed.len() > receipts.len() || skipped.peek().is_some() {
             return Err(mismatch());
         }
 
         // The receipts of scheduled actions come last, and their ids follow from their events.
-        let mut ids = having.into_iter().map(|(_, id)| id);
-        let whole = |BareReceipt { code, fee, events }| {
+        let mut ids = executed.into_iter().map(|(_, id)| id);
+        let with_id = |BareReceipt { code, fee, events }| {
             Some(Receipt {
                 id: ids.next().or_else(|| Receipt::id_of_scheduled(&events))?,
                 code,
@@ -147,14 +158,14 @@ impl Entry {
             })
         };
 
-        Ok(Opened {
+        Ok(ExpandedEntry {
             epoch,
             proposed_ms: start_ms.wrapping_add_signed(since_ms),
             writes,
             batches,
             receipts: receipts
                 .into_iter()
-                .map(whole)
+                .map(with_id)
                 .collect::<Option<_>>()
                 .ok_or_else(mismatch)?,
         })

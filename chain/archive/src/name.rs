@@ -12,7 +12,7 @@ use wmall_proto::{BucketName, FileId, ObjectName};
 use wmall_rbft::{ChainId, Sequence};
 
 /// Separates a name from its random suffix.
-const SUFFIX: char = '~';
+const SUFFIX_SEPARATOR: char = '~';
 
 /// The kind of a file in the archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,7 +79,7 @@ impl ArchiveName {
 
     /// Returns the object name with a suffix, for use when another file has taken the plain name.
     pub fn object_with(&self, suffix: u64) -> Result<ObjectName, NameError> {
-        ObjectName::new(format!("{self}{SUFFIX}{suffix:016x}"))
+        ObjectName::new(format!("{self}{SUFFIX_SEPARATOR}{suffix:016x}"))
     }
 
     /// Returns the name to list after in order to find the files whose last block is `height` or later.
@@ -122,7 +122,7 @@ impl FromStr for ArchiveName {
             };
             let last = height()?;
             let first = height()?;
-            let file = parts.next()?.split(SUFFIX).next()?.parse().ok()?;
+            let file = parts.next()?.split(SUFFIX_SEPARATOR).next()?.parse().ok()?;
             (first <= last).then_some(Self {
                 kind,
                 last,

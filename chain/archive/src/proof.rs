@@ -46,9 +46,9 @@ impl FinalBlock {
             transactions,
             receipts,
         } = ReceiptRoots::of(block.receipts.iter());
-        let is_whole =
+        let receipts_match =
             (count, transactions, receipts) == (header.count, header.transactions, header.receipts);
-        if is_whole {
+        if receipts_match {
             Ok(())
         } else {
             Err(NotProven::Receipt)

@@ -6,19 +6,19 @@ use std::io::Read;
 use wmall_ledger::{Header, ReceiptRoots, decode, hash_idle_writes};
 use wmall_rbft::{ChainId, Digest, Epoch, Time};
 
-use crate::block::{StoredBlock, proposal_of};
-use crate::entry::{Entry, MAX_ENTRY, Opened};
+use crate::block::{StoredBlock, build_proposal};
+use crate::entry::{BlockEntry, ExpandedEntry, MAX_ENTRY_BYTES};
 use crate::error::BadSegment;
 use crate::start::SegmentStart;
 use crate::table::BlockPlace;
 use crate::writer::MAGIC;
 
 /// Maximum encoded size of a [`SegmentStart`] in bytes. Its history has at most 64 roots.
-const MAX_START: u32 = 4096;
+const MAX_START_BYTES: u32 = 4096;
 
 /// Reads the blocks of a segment in order.
 pub struct SegmentReader<R> {
-    from: R,
+    source: R,
     chain: ChainId,
     start: SegmentStart,
     end: SegmentStart,
@@ -45,7 +45,7 @@ impl<R: Read> SegmentReader<R> {
 
         from.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length);
-        if length > MAX_START {
+        if length > MAX_START_BYTES {
             return Err(BadSegment::Start(format!(
                 "its length of {length} bytes exceeds the limit"
             )));
@@ -63,7 +63,7 @@ impl<R: Read> SegmentReader<R> {
         }
 
         Ok(Self {
-            from,
+            source: from,
             chain: *chain,
             end: start.clone(),
             start,
@@ -79,7 +79,7 @@ impl<R: Read> SegmentReader<R> {
         };
         let end = place.start.clone();
         Self {
-            from,
+            source: from,
             chain: *chain,
             start,
             end,
@@ -111,13 +111,13 @@ impl<R: Read> SegmentReader<R> {
 
         let sequence = self.end.first;
         let mut length = [0; 4];
-        self.from.read_exact(&mut length)?;
+        self.source.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length) as usize;
         if length == 0 {
             self.has_ended = true;
             return Ok(None);
         }
-        if length > MAX_ENTRY {
+        if length > MAX_ENTRY_BYTES {
             return Err(BadSegment::Block(
                 sequence,
                 format!("its length of {length} bytes exceeds the limit"),
@@ -126,7 +126,7 @@ impl<R: Read> SegmentReader<R> {
 
         // Grow the buffer as data arrives, because the length prefix is untrusted.
         let mut bytes = Vec::new();
-        self.from
+        self.source
             .by_ref()
             .take(length as u64)
             .read_to_end(&mut bytes)?;
@@ -134,16 +134,16 @@ impl<R: Read> SegmentReader<R> {
             return Err(BadSegment::Block(sequence, "the data is truncated".into()));
         }
 
-        let opened = Entry::decode(&bytes, sequence)?.open(self.start.time.0, sequence)?;
-        let block = self.build(opened);
+        let opened = BlockEntry::decode(&bytes, sequence)?.expand(self.start.time.0, sequence)?;
+        let block = self.rebuild_block(opened);
         self.end.advance(&block);
         Ok(Some(block))
     }
 
     /// Rebuilds the next block, computing its header from its content and the chain's current
     /// position.
-    fn build(&self, opened: Opened) -> StoredBlock {
-        let Opened {
+    fn rebuild_block(&self, opened: ExpandedEntry) -> StoredBlock {
+        let ExpandedEntry {
             epoch,
             proposed_ms,
             writes,
@@ -170,7 +170,7 @@ impl<R: Read> SegmentReader<R> {
             epoch,
             time: Time(proposed_ms.max(time.0.saturating_add(1))),
             parent,
-            proposal: proposal_of((epoch, sequence, proposed_ms), &batches).digest(&self.chain),
+            proposal: build_proposal(epoch, sequence, proposed_ms, &batches).digest(&self.chain),
             count: roots.count,
             transactions: roots.transactions,
             receipts: roots.receipts,

@@ -145,7 +145,7 @@ impl SnapshotIndex {
     pub fn check(&self, checkpoint: &Checkpoint) -> Result<(), BadSnapshot> {
         let uniform = 1u64 << part_bits(checkpoint.leaves);
         let count = self.parts.len() as u64;
-        let is_counted = match self.ranges.len() as u64 {
+        let is_part_count_valid = match self.ranges.len() as u64 {
             0 => count == uniform,
             // Splitting a part adds at most one part per key bit, and only large parts are split.
             ranges => count == ranges && count <= uniform + 256 * (1 + checkpoint.leaves / 1024),
@@ -157,11 +157,11 @@ impl SnapshotIndex {
             .iter()
             .enumerate()
             .map(|(number, part)| (self.range(number, bits), part.root));
-        let is_its = self.sequence == checkpoint.sequence
+        let matches_checkpoint = self.sequence == checkpoint.sequence
             && self.leaves() == checkpoint.leaves
-            && is_counted
+            && is_part_count_valid
             && join_ranges(roots) == Some(checkpoint.state);
-        if is_its {
+        if matches_checkpoint {
             Ok(())
         } else {
             Err(BadSnapshot::OtherState)
@@ -200,17 +200,17 @@ impl SnapshotIndex {
     /// Decodes part `number` and verifies its leaves against the index.
     pub fn read_part(&self, number: usize, bytes: &[u8]) -> Result<Vec<Leaf>, BadSnapshot> {
         let range = self.range(number, part_bits(self.leaves()));
-        let wrong = || BadSnapshot::Part(number);
-        let part = self.parts.get(number).ok_or_else(wrong)?;
-        let leaves = read_leaves(bytes).ok_or_else(wrong)?;
+        let bad_part = || BadSnapshot::Part(number);
+        let part = self.parts.get(number).ok_or_else(bad_part)?;
+        let leaves = read_leaves(bytes).ok_or_else(bad_part)?;
 
         let in_order = leaves.is_sorted_by(|(a, _), (b, _)| a < b);
-        let in_place = leaves.iter().all(|(key, _)| range.contains(key));
+        let in_range = leaves.iter().all(|(key, _)| range.contains(key));
         let root = || range_root(&range, leaves.iter().map(|(key, value)| (key, value)));
-        if leaves.len() as u64 == part.leaves && in_order && in_place && root() == part.root {
+        if leaves.len() as u64 == part.leaves && in_order && in_range && root() == part.root {
             Ok(leaves)
         } else {
-            Err(wrong())
+            Err(bad_part())
         }
     }
 }

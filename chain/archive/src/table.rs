@@ -81,7 +81,7 @@ impl SegmentTable {
     }
 
     /// Returns the table for only the first `count` blocks, or `None` if there are fewer.
-    pub(crate) fn first(&self, count: u64) -> Option<Self> {
+    pub(crate) fn truncated(&self, count: u64) -> Option<Self> {
         let offsets = self.offsets.get(..=usize::try_from(count).ok()?)?.to_vec();
         let end = *offsets.last()?;
         let waypoints = self
@@ -106,17 +106,17 @@ impl SegmentTable {
     /// Decodes the table from the last bytes of a segment. Returns `Ok(Err(n))` if `end` is too short and the
     /// last `n` bytes are needed.
     pub fn read(end: &[u8]) -> Result<Result<Self, u64>, BadSegment> {
-        let wrong = |why: String| BadSegment::Table(why);
+        let bad_table = |why: String| BadSegment::Table(why);
         let (rest, length) = end
             .split_last_chunk::<8>()
-            .ok_or_else(|| wrong("the data is too short to hold a table".into()))?;
+            .ok_or_else(|| bad_table("the data is too short to hold a table".into()))?;
         let length = u64::from_le_bytes(*length);
         let Some(at) = (rest.len() as u64).checked_sub(length) else {
             return Ok(Err(length.saturating_add(8)));
         };
 
         let body = rest.get(at as usize..).unwrap_or_default();
-        decode(body).map(Ok).map_err(|e| wrong(e.to_string()))
+        decode(body).map(Ok).map_err(|e| bad_table(e.to_string()))
     }
 
     /// Returns the location of a block, or `None` if it is not in the segment.

@@ -11,10 +11,10 @@ use wmall_ledger::{
 use wmall_rbft::{ChainId, Digest, Epoch, Sequence, Time};
 
 use super::*;
-use crate::block::proposal_of;
+use crate::block::build_proposal;
 
 /// A chain's blocks, with the history root that a checkpoint after each block would have.
-struct Chain {
+struct TestChain {
     id: ChainId,
     time: Time,
     blocks: Vec<StoredBlock>,
@@ -22,12 +22,12 @@ struct Chain {
 }
 
 /// Executes the golden chain, inserting an idle block after each of its blocks.
-fn golden() -> Chain {
+fn golden() -> TestChain {
     let (genesis, blocks): (Genesis, Vec<Vec<Transaction>>) =
         decode(include_bytes!("../../runtime/golden/chain.bin")).unwrap();
     let id = genesis.id();
     let mut state: BTreeMap<Key, Vec<u8>> = genesis.state().unwrap();
-    let mut chain = Chain {
+    let mut chain = TestChain {
         id,
         time: genesis.time,
         blocks: Vec::new(),
@@ -69,7 +69,7 @@ fn golden() -> Chain {
             epoch,
             time: Time(proposed_ms.max(time.0 + 1)),
             parent,
-            proposal: proposal_of((epoch, sequence, proposed_ms), &batches).digest(&id),
+            proposal: build_proposal(epoch, sequence, proposed_ms, &batches).digest(&id),
             transactions,
         };
         let Executed {
@@ -112,7 +112,7 @@ fn golden() -> Chain {
 }
 
 /// Returns the checkpoint at block `height`, as if `state` were the state there.
-fn checkpoint_of(chain: &Chain, height: usize, state: &BTreeMap<Key, Vec<u8>>) -> Checkpoint {
+fn checkpoint_of(chain: &TestChain, height: usize, state: &BTreeMap<Key, Vec<u8>>) -> Checkpoint {
     let header = &chain.blocks[height - 1].header;
     let behind =
         Checkpoint::behind(header, state, (state_root(state), state.len() as u64)).unwrap();
@@ -123,7 +123,7 @@ fn checkpoint_of(chain: &Chain, height: usize, state: &BTreeMap<Key, Vec<u8>>) -
 }
 
 /// Encodes a segment with the blocks from `start` through `last`.
-fn segment(chain: &Chain, start: SegmentStart, last: u64) -> Vec<u8> {
+fn segment(chain: &TestChain, start: SegmentStart, last: u64) -> Vec<u8> {
     let first = start.first.0;
     let (mut writer, mut bytes) = SegmentWriter::begin(&chain.id, start);
     for block in &chain.blocks[first as usize - 1..last as usize] {
@@ -135,7 +135,7 @@ fn segment(chain: &Chain, start: SegmentStart, last: u64) -> Vec<u8> {
     bytes
 }
 
-fn read(chain: &Chain, bytes: &[u8]) -> Result<(Vec<StoredBlock>, Digest), BadSegment> {
+fn read(chain: &TestChain, bytes: &[u8]) -> Result<(Vec<StoredBlock>, Digest), BadSegment> {
     let mut reader = SegmentReader::open(bytes, &chain.id)?;
     let mut blocks = Vec::new();
     while let Some(block) = reader.next_block()? {
@@ -152,7 +152,7 @@ fn blocks_end(segment: &[u8]) -> usize {
 }
 
 #[test]
-fn a_block_is_read_by_its_height() {
+fn table_locates_blocks_by_height() {
     let chain = golden();
     let mut bytes = segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 30);
     assert_eq!(
@@ -178,7 +178,7 @@ fn a_block_is_read_by_its_height() {
 
 /// Reading one block of a large segment needs only the bytes from the preceding waypoint.
 #[test]
-fn a_long_segment_can_be_entered_in_its_middle() {
+fn reading_starts_at_preceding_waypoint() {
     let start = |first| SegmentStart {
         first: Sequence(first),
         parent: Digest([first as u8; 32]),
@@ -196,14 +196,14 @@ fn a_long_segment_can_be_entered_in_its_middle() {
     assert!(place.bytes.end - place.bytes.start <= (1 << 20) + 100_000);
 
     assert_eq!(
-        table.first(20).unwrap().place(Sequence(20)),
+        table.truncated(20).unwrap().place(Sequence(20)),
         table.place(Sequence(20))
     );
-    assert_eq!(table.first(20).unwrap().place(Sequence(21)), None);
+    assert_eq!(table.truncated(20).unwrap().place(Sequence(21)), None);
 }
 
 #[test]
-fn a_snapshot_proves_itself_part_by_part() {
+fn snapshot_is_verified_part_by_part() {
     let state: BTreeMap<Key, Vec<u8>> = (0..999u32)
         .map(|n| {
             (
@@ -277,7 +277,7 @@ fn a_snapshot_proves_itself_part_by_part() {
 }
 
 #[test]
-fn a_segment_has_its_blocks_and_proves_them_by_the_checkpoint_at_its_end() {
+fn segment_round_trips_and_matches_checkpoint() {
     let chain = golden();
     let skipped = |block: &StoredBlock| {
         let all = block
@@ -305,7 +305,7 @@ fn a_segment_has_its_blocks_and_proves_them_by_the_checkpoint_at_its_end() {
 }
 
 #[test]
-fn a_longer_segment_begins_with_the_bytes_of_a_shorter_one() {
+fn longer_segment_shares_prefix_with_shorter() {
     let chain = golden();
     let start = || SegmentStart::genesis(&chain.id, chain.time);
     let short = segment(&chain, start(), 60);
@@ -332,7 +332,7 @@ fn segment_encoding_is_stable() {
 }
 
 #[test]
-fn no_changed_byte_goes_unnoticed() {
+fn segment_corruption_is_detected() {
     let chain = golden();
     let bytes = segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 12);
     let (blocks, root) = read(&chain, &bytes).unwrap();
@@ -362,7 +362,7 @@ fn no_changed_byte_goes_unnoticed() {
 }
 
 #[test]
-fn names_are_found_by_the_last_height_and_nothing_else_is_one() {
+fn names_sort_by_last_height_and_parse_strictly() {
     let file = wmall_proto::FileId([7; 32]);
     let name = |kind, first, last| ArchiveName {
         kind,
@@ -385,13 +385,13 @@ fn names_are_found_by_the_last_height_and_nothing_else_is_one() {
     let tail = name(Kind::Tail, 1, 9);
     assert_eq!(tail.object_with(7).unwrap().as_str().parse(), Ok(tail));
 
-    let fine = tail.to_string();
+    let valid = tail.to_string();
     for junk in [
         "",
         "tails/",
-        &fine[..fine.len() - 1],
-        &fine.replace("tails", "heads"),
-        &fine.replacen('0', "", 1),
+        &valid[..valid.len() - 1],
+        &valid.replace("tails", "heads"),
+        &valid.replacen('0', "", 1),
     ] {
         assert!(junk.parse::<ArchiveName>().is_err(), "{junk:?}");
     }
@@ -414,7 +414,7 @@ fn names_are_found_by_the_last_height_and_nothing_else_is_one() {
 }
 
 #[test]
-fn an_hour_of_a_transaction_a_second_is_one_segment() {
+fn segment_is_sealed_by_age_size_or_block_count() {
     let rule = ArchiveRule::default();
     // One block per second and a checkpoint every ten blocks, up to the first checkpoint after one hour.
     let mut sealed = 0;
@@ -450,7 +450,7 @@ fn an_hour_of_a_transaction_a_second_is_one_segment() {
 }
 
 #[test]
-fn each_validator_has_its_turn_and_the_first_goes_round() {
+fn write_turns_rotate_among_validators() {
     let delays = |first| {
         (0..4)
             .map(|seat| turn_delay_ms(Sequence(first), seat, 4, 128))

@@ -7,7 +7,7 @@ use wmall_ledger::{encode, hash_idle_writes};
 use wmall_rbft::{ChainId, Sequence};
 
 use crate::block::StoredBlock;
-use crate::entry::Entry;
+use crate::entry::BlockEntry;
 use crate::error::BadSegment;
 use crate::start::SegmentStart;
 use crate::table::SegmentTable;
@@ -63,7 +63,7 @@ impl SegmentWriter {
         self.end.advance(&block);
 
         let is_idle = block.header.writes == hash_idle_writes(&self.end.history);
-        let entry = Entry::of(block, self.start.time.0, is_idle)?.encode(sequence)?;
+        let entry = BlockEntry::from_block(block, self.start.time.0, is_idle)?.encode(sequence)?;
         let bytes = [&(entry.len() as u32).to_le_bytes()[..], &entry].concat();
         self.table.add(&before, bytes.len() as u64);
         Ok(bytes)
@@ -93,7 +93,7 @@ impl SegmentWriter {
     /// the encoded table to append there. Returns `None` if the block is not in the segment.
     pub fn finish(&self, last: Sequence) -> Option<(u64, Vec<u8>)> {
         let count = last.0.checked_sub(self.start.first.0)?.checked_add(1)?;
-        let table = self.table.first(count)?;
+        let table = self.table.truncated(count)?;
         Some((table.end(), table.to_bytes()))
     }
 }

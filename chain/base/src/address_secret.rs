@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::files::{FileError, read_secret, write_secret};
 use crate::key_file::KeyFile;
 
-const HEAD: &str = "wmall address secret 1";
+const FILE_HEADER: &str = "wmall address secret 1";
 
 /// An X25519 secret key. It cannot sign anything.
 #[derive(Clone)]
@@ -24,7 +24,7 @@ impl AddressSecret {
     pub fn load(path: &Path) -> Result<Self, FileError> {
         read_secret(
             path,
-            HEAD,
+            FILE_HEADER,
             "not an address secret; `wmall mall secret` saves one",
         )
         .map(Self)
@@ -32,7 +32,7 @@ impl AddressSecret {
 
     /// Writes the secret to a new file with mode 0600. Fails if the file exists.
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
-        write_secret(path, HEAD, self.0)
+        write_secret(path, FILE_HEADER, self.0)
     }
 
     /// Returns the key's bytes.

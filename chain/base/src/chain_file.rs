@@ -230,7 +230,7 @@ impl ChainFile {
 
     /// Returns the digest that a validator signs. The chain id covers the validators' keys, and their signatures
     /// cover the sections.
-    pub(crate) fn signed(&self, sections: &Sections, address: &String) -> [u8; 32] {
+    pub(crate) fn signing_digest(&self, sections: &Sections, address: &String) -> [u8; 32] {
         let mut signed = encode(&(self.genesis().id().0, address));
         if !sections.is_empty() {
             let mut sections = serde_json::json!(sections);

@@ -29,7 +29,7 @@ pub enum FileError {
 }
 
 /// Returns a closure for `map_err` that attaches `path` to an I/O error.
-pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> FileError + '_ {
+pub(crate) fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> FileError + '_ {
     |source| FileError::Io {
         path: path.display().to_string(),
         source,
@@ -44,12 +44,12 @@ pub(crate) fn malformed(path: &Path, why: impl ToString) -> FileError {
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, FileError> {
-    wmall_base::text::read(path).map_err(at(path))
+    wmall_base::text::read(path).map_err(io_error_at(path))
 }
 
 /// Reads a key, ignoring white space around its lines.
 pub(crate) fn read_key(path: &Path) -> Result<String, FileError> {
-    wmall_base::text::read_trimmed(path).map_err(at(path))
+    wmall_base::text::read_trimmed(path).map_err(io_error_at(path))
 }
 
 /// Creates a file with permissions `mode`, and syncs it and its directory. Fails if the file exists.
@@ -64,11 +64,13 @@ pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), FileEr
         file.sync_all()?;
 
         match path.parent() {
-            Some(folder) if !folder.as_os_str().is_empty() => File::open(folder)?.sync_all(),
+            Some(directory) if !directory.as_os_str().is_empty() => {
+                File::open(directory)?.sync_all()
+            }
             _ => Ok(()),
         }
     };
-    write().map_err(at(path))
+    write().map_err(io_error_at(path))
 }
 
 /// Reads a secret that [`write_secret`] wrote with `head` as the first line. `why` is the error

@@ -15,13 +15,13 @@ use wmall_rbft::{Checker, Signer, Zip215};
 
 use crate::chain_file::{ChainFile, Sections};
 use crate::encoded::{Bytes, Hex};
-use crate::files::{FileError, at, malformed, read, write_new};
+use crate::files::{FileError, io_error_at, malformed, read, write_new};
 use crate::key_file::KeyFile;
 
-const CHAIN: &str = "chain.toml";
-const VALIDATORS: &str = "validators";
+const CHAIN_FILE: &str = "chain.toml";
+const VALIDATORS_DIR: &str = "validators";
 /// The table of `chain.toml` that has the modules' sections.
-const MODULES: &str = "modules";
+const MODULES_TABLE: &str = "modules";
 
 /// A file in `validators/`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -46,20 +46,20 @@ pub enum GenesisError {
 
 /// A genesis directory. It does not interpret the modules' sections; `wmall_chain_api::GenesisFiles` does.
 pub struct GenesisDirectory {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl GenesisDirectory {
     /// Creates a handle for a genesis directory, without accessing the disk.
-    pub fn new(folder: &Path) -> Self {
+    pub fn new(directory: &Path) -> Self {
         Self {
-            folder: folder.to_path_buf(),
+            directory: directory.to_path_buf(),
         }
     }
 
     /// Returns whether the directory contains `chain.toml`.
     pub fn exists(&self) -> bool {
-        self.folder.join(CHAIN).exists()
+        self.directory.join(CHAIN_FILE).exists()
     }
 
     /// Creates the directory and writes `chain.toml`. Fails if that file exists.
@@ -80,27 +80,28 @@ impl GenesisDirectory {
             );
         }
 
-        let modules = BTreeMap::from_iter((!sections.is_empty()).then_some((MODULES, sections)));
+        let modules =
+            BTreeMap::from_iter((!sections.is_empty()).then_some((MODULES_TABLE, sections)));
         let text = toml::to_string(&chain)
             .and_then(|chain| Ok(notice + &chain + "\n" + &toml::to_string(&modules)?));
-        self.begin(&text.map_err(|e| malformed(&self.folder.join(CHAIN), e))?)
+        self.create_from_text(&text.map_err(|e| malformed(&self.directory.join(CHAIN_FILE), e))?)
     }
 
     /// Creates the directories, and writes the text `chain` to `chain.toml`.
-    fn begin(&self, chain: &str) -> Result<(), FileError> {
-        let validators = self.folder.join(VALIDATORS);
-        fs::create_dir_all(&validators).map_err(at(&validators))?;
-        write_new(&self.folder.join(CHAIN), chain, 0o644)
+    fn create_from_text(&self, chain: &str) -> Result<(), FileError> {
+        let validators = self.directory.join(VALIDATORS_DIR);
+        fs::create_dir_all(&validators).map_err(io_error_at(&validators))?;
+        write_new(&self.directory.join(CHAIN_FILE), chain, 0o644)
     }
 
-    fn chain(&self) -> Result<(ChainFile, Sections), FileError> {
-        let path = self.folder.join(CHAIN);
+    fn read_chain_file(&self) -> Result<(ChainFile, Sections), FileError> {
+        let path = self.directory.join(CHAIN_FILE);
         let text = read(&path)?;
 
         // Deserializing the parsed document keeps the line numbers in errors.
         let parse = || {
             let mut document = DeTable::parse(&text)?;
-            let modules = document.get_mut().remove(MODULES);
+            let modules = document.get_mut().remove(MODULES_TABLE);
             let sections = modules
                 .map(|modules| Sections::deserialize(modules.into_deserializer()))
                 .transpose()?;
@@ -118,18 +119,23 @@ impl GenesisDirectory {
 
     /// Returns the modules' sections. [`Self::load`] verifies them.
     pub fn sections(&self) -> Result<Sections, FileError> {
-        Ok(self.chain()?.1)
+        Ok(self.read_chain_file()?.1)
     }
 
     /// Adds a validator's file, signed with its key, and returns the file's path. Fails if the key was
     /// already added.
     pub fn add(&self, key: &KeyFile, address: &str) -> Result<PathBuf, FileError> {
         let address = address.to_string();
-        let (chain, sections) = self.chain()?;
-        let signature = key.signer().sign(&chain.signed(&sections, &address));
+        let (chain, sections) = self.read_chain_file()?;
+        let signature = key
+            .signer()
+            .sign(&chain.signing_digest(&sections, &address));
 
         let public = Hex(key.public());
-        let path = self.folder.join(VALIDATORS).join(format!("{public}.toml"));
+        let path = self
+            .directory
+            .join(VALIDATORS_DIR)
+            .join(format!("{public}.toml"));
         let file = ValidatorFile {
             key: public,
             address,
@@ -142,27 +148,33 @@ impl GenesisDirectory {
     }
 
     /// Copies the genesis to a new directory. The copy is renamed into place once it is complete.
-    pub fn copy_to(&self, folder: &Path) -> Result<(), FileError> {
-        let part = folder.with_extension("new");
-        if part.exists() {
-            fs::remove_dir_all(&part).map_err(at(&part))?;
+    pub fn copy_to(&self, destination: &Path) -> Result<(), FileError> {
+        let staging = destination.with_extension("new");
+        if staging.exists() {
+            fs::remove_dir_all(&staging).map_err(io_error_at(&staging))?;
         }
 
-        Self::new(&part).begin(&read(&self.folder.join(CHAIN))?)?;
+        Self::new(&staging).create_from_text(&read(&self.directory.join(CHAIN_FILE))?)?;
         for path in self.validator_files()? {
             let name = path.file_name().unwrap_or_default();
-            write_new(&part.join(VALIDATORS).join(name), &read(&path)?, 0o644)?;
+            write_new(
+                &staging.join(VALIDATORS_DIR).join(name),
+                &read(&path)?,
+                0o644,
+            )?;
         }
 
-        fs::rename(&part, folder).map_err(at(folder))
+        fs::rename(&staging, destination).map_err(io_error_at(destination))
     }
 
     fn validator_files(&self) -> Result<Vec<PathBuf>, FileError> {
-        let folder = self.folder.join(VALIDATORS);
-        let paths = fs::read_dir(&folder)
-            .map_err(at(&folder))?
+        let directory = self.directory.join(VALIDATORS_DIR);
+        let paths = fs::read_dir(&directory)
+            .map_err(io_error_at(&directory))?
             .map(|entry| Ok(entry?.path()));
-        let paths: Vec<PathBuf> = paths.collect::<std::io::Result<_>>().map_err(at(&folder))?;
+        let paths: Vec<PathBuf> = paths
+            .collect::<std::io::Result<_>>()
+            .map_err(io_error_at(&directory))?;
         Ok(paths
             .into_iter()
             .filter(|path| path.extension().is_some_and(|e| e == "toml"))
@@ -172,7 +184,7 @@ impl GenesisDirectory {
     /// Reads all files, verifies every signature and returns the genesis. Validators are ordered by public
     /// key.
     pub fn load(&self) -> Result<Genesis, GenesisError> {
-        let (chain, sections) = self.chain()?;
+        let (chain, sections) = self.read_chain_file()?;
 
         let mut validators = BTreeMap::new();
         for path in self.validator_files()? {
@@ -181,7 +193,7 @@ impl GenesisDirectory {
             let signature = file.signature.0.try_into().unwrap_or([0; 64]);
             if !Zip215.check(
                 &file.key.0,
-                &chain.signed(&sections, &file.address),
+                &chain.signing_digest(&sections, &file.address),
                 &signature,
             ) {
                 return Err(malformed(

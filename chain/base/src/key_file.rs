@@ -12,9 +12,9 @@ use wmall_ledger::{AccountId, Signed, Transaction, Unsigned, parse_key};
 use wmall_rbft::{Ed25519Signer, PublicKey, Signer};
 
 use crate::encoded::Hex;
-use crate::files::{FileError, at, malformed, read_key, write_new};
+use crate::files::{FileError, io_error_at, malformed, read_key, write_new};
 
-const HEAD: &str = "wmall ed25519 secret key v1";
+const FILE_HEADER: &str = "wmall ed25519 secret key v1";
 /// Permission bits that must be clear on a key file: all group and world access.
 const FORBIDDEN_MODE_BITS: u32 = 0o077;
 /// Permission bits that must be clear on a systemd credential. systemd grants read access with an ACL, which
@@ -48,9 +48,12 @@ impl KeyFile {
 
     /// Reads a key file. Rejects a file that other users can access.
     pub fn load(path: &Path) -> Result<Self, FileError> {
-        let mode = fs::metadata(path).map_err(at(path))?.permissions().mode();
+        let mode = fs::metadata(path)
+            .map_err(io_error_at(path))?
+            .permissions()
+            .mode();
         let credentials = std::env::var_os("CREDENTIALS_DIRECTORY");
-        let is_credential = credentials.is_some_and(|folder| path.starts_with(folder));
+        let is_credential = credentials.is_some_and(|directory| path.starts_with(directory));
         if mode
             & (if is_credential {
                 FORBIDDEN_CREDENTIAL_MODE_BITS
@@ -74,12 +77,12 @@ impl KeyFile {
 
         let mut lines = text.lines();
         let seed = match (lines.next(), lines.next()) {
-            (Some(HEAD), Some(hex)) => hex.parse().ok(),
+            (Some(FILE_HEADER), Some(hex)) => hex.parse().ok(),
             _ => None,
         };
         seed.map(|Hex(seed)| Self::of_seed(seed))
             .ok_or_else(|| malformed(path, "not a key file; `wmall chain key new` creates one"))?
-            .with_lines(path, lines)
+            .with_metadata_lines(path, lines)
     }
 
     /// Writes the key to a new file with mode 0600. Fails if the file exists.
@@ -90,7 +93,7 @@ impl KeyFile {
                 .map(|seed| format!("previous {}\n", Hex(*seed))),
         );
         let text = format!(
-            "{HEAD}\n{}\n{}{previous}",
+            "{FILE_HEADER}\n{}\n{}{previous}",
             Hex(self.seed()),
             self.account_line()
         );
@@ -201,7 +204,7 @@ impl KeyFile {
 
     /// Applies the `account` and `previous` lines that follow the key. Other lines are ignored as
     /// comments.
-    pub(crate) fn with_lines<'a>(
+    pub(crate) fn with_metadata_lines<'a>(
         mut self,
         path: &Path,
         lines: impl Iterator<Item = &'a str>,
@@ -251,9 +254,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_read_back_and_no_other_reads_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("key");
+    fn key_file_round_trips_and_must_be_private() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("key");
         let key = KeyFile::generate().unwrap();
         key.save(&path).unwrap();
         assert_eq!(KeyFile::load(&path).unwrap().public(), key.public());

@@ -14,7 +14,7 @@ use crate::key_file::KeyFile;
 /// Object identifier of Ed25519 (RFC 8410).
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 /// DER header that precedes the key: an OCTET STRING of 32 bytes.
-const OCTETS: [u8; 2] = [4, 32];
+const OCTET_STRING_HEADER: [u8; 2] = [4, 32];
 
 /// An error reading or writing an encrypted key.
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +40,7 @@ impl KeyFile {
     /// Encrypts this key, without the keys that it replaced, as one PEM block.
     fn seal_block(&self, path: &Path, passphrase: &str) -> Result<String, SealError> {
         let failed = |why: &dyn std::fmt::Display| malformed(path, why);
-        let key = [&OCTETS[..], &self.seed()].concat();
+        let key = [&OCTET_STRING_HEADER[..], &self.seed()].concat();
         let algorithm = AlgorithmIdentifierRef {
             oid: ED25519,
             parameters: None,
@@ -64,26 +64,27 @@ impl KeyFile {
             key.previous
                 .push(Self::unseal_block(path, block, passphrase)?.seed());
         }
-        Ok(key.with_lines(path, text.lines())?)
+        Ok(key.with_metadata_lines(path, text.lines())?)
     }
 
     fn unseal_block(path: &Path, text: &str, passphrase: &str) -> Result<Self, SealError> {
-        let other = || malformed(path, "not a passphrase-encrypted Ed25519 key");
-        let (label, sealed) = SecretDocument::from_pem(text).map_err(|_| other())?;
-        EncryptedPrivateKeyInfo::validate_pem_label(label).map_err(|_| other())?;
-        let sealed = EncryptedPrivateKeyInfo::try_from(sealed.as_bytes()).map_err(|_| other())?;
+        let wrong_format = || malformed(path, "not a passphrase-encrypted Ed25519 key");
+        let (label, sealed) = SecretDocument::from_pem(text).map_err(|_| wrong_format())?;
+        EncryptedPrivateKeyInfo::validate_pem_label(label).map_err(|_| wrong_format())?;
+        let sealed =
+            EncryptedPrivateKeyInfo::try_from(sealed.as_bytes()).map_err(|_| wrong_format())?;
 
         let opened = sealed.decrypt(passphrase);
         let opened = opened.map_err(|_| SealError::Passphrase(path.display().to_string()))?;
 
-        let key = PrivateKeyInfo::try_from(opened.as_bytes()).map_err(|_| other())?;
+        let key = PrivateKeyInfo::try_from(opened.as_bytes()).map_err(|_| wrong_format())?;
         let seed = key
             .private_key
-            .strip_prefix(&OCTETS)
+            .strip_prefix(&OCTET_STRING_HEADER)
             .filter(|_| key.algorithm.oid == ED25519);
         let seed = seed
             .and_then(|seed| <[u8; 32]>::try_from(seed).ok())
-            .ok_or_else(other)?;
+            .ok_or_else(wrong_format)?;
         Ok(Self::of_seed(seed))
     }
 }
@@ -93,9 +94,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sealed_key_opens_by_its_passphrase_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("sealed");
+    fn sealed_key_needs_its_passphrase() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("sealed");
         let key = KeyFile::generate().unwrap();
         key.seal(&path, "correct horse").unwrap();
         assert!(
@@ -121,9 +122,9 @@ mod tests {
 
     /// The fixture was created with `openssl genpkey -algorithm ed25519 | openssl pkcs8 -topk8 -scrypt`.
     #[test]
-    fn a_key_that_openssl_has_sealed_is_read() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("sealed");
+    fn key_sealed_by_openssl_is_readable() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("sealed");
         std::fs::write(&path, include_str!("../tests/openssl.pem")).unwrap();
         let key = KeyFile::unseal(&path, "correct horse").unwrap();
         assert_eq!(

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use crate::encoded::Hex;
-use crate::files::{FileError, at, malformed, read};
+use crate::files::{FileError, io_error_at, malformed, read};
 use crate::key_file::random_bytes;
 
 use wmall_ledger::AccountId;
@@ -86,9 +86,9 @@ impl Token {
 
     /// Like [`Self::add_to`], for any role.
     pub fn add_with_role(path: &Path, name: &str, role: TokenRole) -> Result<Self, FileError> {
-        let is_good = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
+        let is_valid_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
 
-        if !is_good {
+        if !is_valid_name {
             return Err(malformed(
                 path,
                 format!(
@@ -97,16 +97,16 @@ impl Token {
             ));
         }
 
-        wmall_base::key_material::protect(path).map_err(at(path))?;
+        wmall_base::key_material::protect(path).map_err(io_error_at(path))?;
         let mut file = File::options()
             .append(true)
             .create(true)
             .mode(0o600)
             .open(path)
-            .map_err(at(path))?;
+            .map_err(io_error_at(path))?;
 
         // The lock serialises concurrent callers, so that none overwrites another's line.
-        file.lock().map_err(at(path))?;
+        file.lock().map_err(io_error_at(path))?;
         let known = read(path)?;
         if known
             .lines()
@@ -117,7 +117,7 @@ impl Token {
                 format!("{name} already has a token; remove its line from this file first"),
             ));
         }
-        let token = Self(random_bytes().map_err(at(path))?);
+        let token = Self(random_bytes().map_err(io_error_at(path))?);
 
         let start = if known.is_empty() || known.ends_with('\n') {
             ""
@@ -137,7 +137,7 @@ impl Token {
             file.write_all(&bytes)?;
             file.sync_all()
         };
-        add().map_err(at(path))?;
+        add().map_err(io_error_at(path))?;
         Ok(token)
     }
 }
@@ -169,9 +169,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_has_the_hash_of_each_token_and_no_token() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("tokens");
+    fn token_file_stores_only_hashes() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("tokens");
         let one = Token::add_to(&path, "wallet", false).unwrap();
         let other = Token::add_to(&path, "pager", true).unwrap();
 
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_appended_in_any_encoding() {
+    fn token_is_appended_in_file_encoding() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tokens");
         for before in [

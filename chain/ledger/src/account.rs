@@ -74,9 +74,9 @@ impl Account {
     /// Returns [`BadKeys`] unless there are 1 to [`MAX_KEYS`] keys in strictly ascending order, and
     /// `threshold` is between 1 and the number of keys.
     pub fn set_keys(&mut self, keys: Vec<PublicKey>, threshold: u8) -> Result<(), BadKeys> {
-        let rising = keys.windows(2).all(|pair| matches!(pair, [a, b] if a < b));
-        let enough = (1..=keys.len()).contains(&usize::from(threshold));
-        if keys.len() > MAX_KEYS || !rising || !enough {
+        let is_ascending = keys.windows(2).all(|pair| matches!(pair, [a, b] if a < b));
+        let is_threshold_valid = (1..=keys.len()).contains(&usize::from(threshold));
+        if keys.len() > MAX_KEYS || !is_ascending || !is_threshold_valid {
             return Err(BadKeys);
         }
 
@@ -108,7 +108,7 @@ impl Account {
     }
 
     /// Consumes the next nonce of a lane.
-    pub(crate) fn advance(&mut self, lane: u8) {
+    pub(crate) fn advance_nonce(&mut self, lane: u8) {
         if let Some(nonce) = self.nonces.get_mut(usize::from(lane)) {
             *nonce = nonce.saturating_add(1);
         }
@@ -143,8 +143,8 @@ impl Holding {
     /// Decodes `value` as a holding if `key` is a holding's key, whose second half is derived from the asset.
     pub(crate) fn stored_at(key: &Key, value: &[u8]) -> Option<Self> {
         let found: Self = decode(value).ok()?;
-        let like = keys::holding(&AccountId([0; 32]), found.asset);
-        (like.get(16..) == key.get(16..)).then_some(found)
+        let expected_key = keys::holding(&AccountId([0; 32]), found.asset);
+        (expected_key.get(16..) == key.get(16..)).then_some(found)
     }
 
     /// Sets the balance and appends the change to the hash chain.

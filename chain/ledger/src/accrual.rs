@@ -20,7 +20,7 @@ pub const STREAM: Table<(), Stream> = Table::new(0, "stream");
 pub const SHARES: Table<[u8; 16], Share> = Table::new(0, "shares");
 
 /// The number of fractional bits in the index, and in what a share has accrued.
-const FRACTION: u32 = 64;
+const FRACTION_BITS: u32 = 64;
 
 /// The income of an asset's holders.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -63,7 +63,7 @@ impl Stream {
             .checked_div(self.until_ms.saturating_sub(self.from_ms).into())
             .unwrap_or(0);
 
-        if let Some(step) = (released << FRACTION).checked_div(self.earning.into()) {
+        if let Some(step) = (released << FRACTION_BITS).checked_div(self.earning.into()) {
             self.index = self.index.wrapping_add(step);
             self.pending = self.pending.saturating_sub(released as u64);
         }
@@ -99,8 +99,8 @@ impl Stream {
 
 impl Share {
     /// Removes the whole units of accrued income, and returns them.
-    pub(crate) fn take(&mut self) -> u64 {
-        let units = (self.accrued >> FRACTION) as u64;
+    pub(crate) fn take_whole_units(&mut self) -> u64 {
+        let units = (self.accrued >> FRACTION_BITS) as u64;
         self.accrued &= u128::from(u64::MAX);
         units
     }
@@ -112,9 +112,12 @@ impl Share {
 /// `from`, and a burn no `to`. If the move then fails, the caller must discard the changes.
 pub(crate) fn before_move(
     state: &mut Overlay<'_>,
-    (protocol, now): (u16, Time),
-    (from, to): (Option<&AccountId>, Option<&AccountId>),
-    (asset, units): (AssetId, u64),
+    protocol: u16,
+    now: Time,
+    from: Option<&AccountId>,
+    to: Option<&AccountId>,
+    asset: AssetId,
+    units: u64,
 ) {
     let stream = if Rule::Dividends.is_active(protocol) {
         state.get(&STREAM, &())
@@ -167,7 +170,7 @@ pub(crate) fn stop_earning(
     stream.advance(now);
     stream.pending = stream
         .pending
-        .saturating_add(stream.share(state, account).take());
+        .saturating_add(stream.share(state, account).take_whole_units());
     stream.earning = stream.earning.saturating_sub(balance);
 
     state.remove(SHARES.key(&account.prefix()));

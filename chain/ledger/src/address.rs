@@ -9,8 +9,8 @@ use wmall_rbft::PublicKey;
 
 use crate::ids::AccountId;
 
-const ACCOUNT: Hrp = Hrp::parse_unchecked("wmall");
-const KEY: Hrp = Hrp::parse_unchecked("wmallpk");
+const ACCOUNT_PREFIX: Hrp = Hrp::parse_unchecked("wmall");
+const KEY_PREFIX: Hrp = Hrp::parse_unchecked("wmallpk");
 
 /// Why a text is not the account or the public key that was expected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,7 +30,7 @@ pub enum BadAddress {
     AccountAsKey,
 }
 
-fn show(prefix: Hrp, bytes: &[u8; 32]) -> String {
+fn encode_bech32m(prefix: Hrp, bytes: &[u8; 32]) -> String {
     // Encoding fails only above 1,023 characters.
     bech32::encode::<Bech32m>(prefix, bytes).unwrap_or_default()
 }
@@ -39,7 +39,7 @@ fn show(prefix: Hrp, bytes: &[u8; 32]) -> String {
 fn parse(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
     let trimmed = text.trim();
     let lower = text.trim().to_ascii_lowercase();
-    if !lower.starts_with(ACCOUNT.as_str()) {
+    if !lower.starts_with(ACCOUNT_PREFIX.as_str()) {
         let bytes =
             HEXLOWER_PERMISSIVE.decode(lower.strip_prefix("0x").unwrap_or(&lower).as_bytes());
         let bytes = bytes.ok().and_then(|bytes| bytes.try_into().ok());
@@ -57,8 +57,9 @@ fn parse(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
     });
 
     // Encoding again also rejects padding bits that are not zero.
-    let found = found
-        .filter(|(prefix, bytes)| [ACCOUNT, KEY].contains(prefix) && show(*prefix, bytes) == lower);
+    let found = found.filter(|(prefix, bytes)| {
+        [ACCOUNT_PREFIX, KEY_PREFIX].contains(prefix) && encode_bech32m(*prefix, bytes) == lower
+    });
     found
         .map(|(prefix, bytes)| (Some(prefix), bytes))
         .ok_or_else(|| BadAddress::Mistyped(text.into()))
@@ -67,7 +68,7 @@ fn parse(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
 impl AccountId {
     /// Returns the account's address, `wmall1…`.
     pub fn address(&self) -> String {
-        show(ACCOUNT, &self.0)
+        encode_bech32m(ACCOUNT_PREFIX, &self.0)
     }
 }
 
@@ -77,7 +78,9 @@ impl FromStr for AccountId {
 
     fn from_str(text: &str) -> Result<Self, BadAddress> {
         match parse(text)? {
-            (Some(prefix), key) if prefix == KEY => Err(BadAddress::KeyAsAccount(Self::of(&key))),
+            (Some(prefix), key) if prefix == KEY_PREFIX => {
+                Err(BadAddress::KeyAsAccount(Self::of(&key)))
+            }
             (_, id) => Ok(Self(id)),
         }
     }
@@ -85,7 +88,7 @@ impl FromStr for AccountId {
 
 /// Returns the checksummed form of a public key, `wmallpk1…`.
 pub fn show_key(key: &PublicKey) -> String {
-    show(KEY, key)
+    encode_bech32m(KEY_PREFIX, key)
 }
 
 /// Parses a public key in its checksummed form or as 64 hexadecimal digits.
@@ -95,7 +98,7 @@ pub fn show_key(key: &PublicKey) -> String {
 /// Returns [`BadAddress`] if the text is mistyped, or is an account's address.
 pub fn parse_key(text: &str) -> Result<PublicKey, BadAddress> {
     match parse(text)? {
-        (Some(prefix), _) if prefix == ACCOUNT => Err(BadAddress::AccountAsKey),
+        (Some(prefix), _) if prefix == ACCOUNT_PREFIX => Err(BadAddress::AccountAsKey),
         (_, key) => Ok(key),
     }
 }

@@ -67,7 +67,7 @@ impl Allowance {
     /// anything.
     pub(crate) fn of(state: &Overlay<'_>, account: &AccountId) -> Option<Self> {
         let full = || Self {
-            left: ALLOWANCE.of(state),
+            left: ALLOWANCE.current_value(state),
             ..Self::default()
         };
         state
@@ -76,7 +76,12 @@ impl Allowance {
     }
 
     /// Returns the allowance after a transaction that costs `units`.
-    pub(crate) fn after(self, units: u64, exemption: Exemption, now: Time) -> Result<Self, Fault> {
+    pub(crate) fn after_charge(
+        self,
+        units: u64,
+        exemption: Exemption,
+        now: Time,
+    ) -> Result<Self, Fault> {
         let day = now.0 / DAY_MS;
         let exempted = u64::from(self.exempted).saturating_sub(day.saturating_sub(self.day)) as u8;
 
@@ -144,10 +149,11 @@ pub(crate) fn refill(state: &mut Overlay<'_>, events: &[Event], appointed: &[Acc
         LedgerEvent::Transfer { to, .. } | LedgerEvent::Issue { to, .. } => Some(to),
         _ => None,
     };
-    let mut all = BTreeSet::from_iter(events.iter().filter_map(LedgerEvent::of).filter_map(payee));
-    all.retain(|payee| state.get(&ALLOWANCES, &payee.prefix()).is_some());
+    let mut payees =
+        BTreeSet::from_iter(events.iter().filter_map(LedgerEvent::of).filter_map(payee));
+    payees.retain(|payee| state.get(&ALLOWANCES, &payee.prefix()).is_some());
 
-    for account in all.iter().chain(appointed) {
-        raise(state, account, ALLOWANCE.of(state));
+    for account in payees.iter().chain(appointed) {
+        raise(state, account, ALLOWANCE.current_value(state));
     }
 }

@@ -4,13 +4,13 @@ use wmall_rbft::Time;
 
 use crate::allowance::{self, Allowance, WORK_UNIT};
 use crate::block::{Event, Skipped};
-use crate::context::{Ran, TRANSACTION_WORK};
+use crate::context::{ModuleOutcome, TRANSACTION_WORK};
 use crate::fault::Fault;
 use crate::fees::FeeRule;
 use crate::genesis::council;
 use crate::ids::AccountId;
 use crate::money;
-use crate::protocol::{PERMITS, Rules};
+use crate::protocol::{BlockRules, PERMITS};
 use crate::rules::Rule;
 use crate::runtime::Runtime;
 use crate::state::Overlay;
@@ -24,7 +24,7 @@ pub const FEE_TOO_LOW: u16 = 1;
 /// fee is zero, and the payer is neither the council nor a permit holder.
 pub(crate) fn lacks_permit(
     state: &Overlay<'_>,
-    rules: &Rules,
+    rules: &BlockRules,
     payer: &AccountId,
     fee: u64,
 ) -> bool {
@@ -36,25 +36,25 @@ const WEIGHT_PER_UNIT: u32 = 8;
 
 /// The fee schedule that applies to a transaction, and its minimum fee.
 #[derive(Clone, Copy)]
-pub(crate) struct Price {
+pub(crate) struct TransactionPrice {
     pub(crate) rule: FeeRule,
     /// The fee for using the nonce alone.
-    pub(crate) least: u64,
+    pub(crate) min_fee: u64,
 }
 
 /// Computes what one transaction costs in fees and allowance units, and how much work its payer can
 /// afford.
-pub(crate) struct Bill<'a> {
+pub(crate) struct TransactionBill<'a> {
     runtime: &'a dyn Runtime,
     unsigned: &'a Unsigned,
-    rules: Rules,
+    rules: BlockRules,
     now: Time,
     payer: AccountId,
-    price: Price,
+    price: TransactionPrice,
     /// The fee for each [`WORK_UNIT`].
     work_fee: u64,
     /// The number of work units that the payer can afford on top of the minimum fee.
-    affordable: u64,
+    affordable_work_units: u64,
     lacks_permit: bool,
     /// The payer's allowance before the transaction. Loaded only if the payer lacks a permit.
     allowance: Option<Allowance>,
@@ -62,19 +62,19 @@ pub(crate) struct Bill<'a> {
     proof_units: u64,
 }
 
-impl<'a> Bill<'a> {
+impl<'a> TransactionBill<'a> {
     /// Creates the bill for a transaction. `price` is `None` for a free system transaction.
     pub(crate) fn new(
         runtime: &'a dyn Runtime,
         state: &Overlay<'_>,
-        rules: Rules,
+        rules: BlockRules,
         unsigned: &'a Unsigned,
         now: Time,
-        price: Option<Price>,
+        price: Option<TransactionPrice>,
     ) -> Self {
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
         let lacks_permit =
-            price.is_some_and(|price| lacks_permit(state, &rules, &payer, price.least));
+            price.is_some_and(|price| lacks_permit(state, &rules, &payer, price.min_fee));
         let allowance = if lacks_permit && rules.has_allowances() {
             Allowance::of(state, &payer)
         } else {
@@ -82,13 +82,13 @@ impl<'a> Bill<'a> {
         };
 
         let work_fee = if Rule::PricedWork.is_active(rules.protocol) && price.is_some() {
-            rules.fees.of_plain_transfer()
+            rules.fees.plain_transfer_fee()
         } else {
             0
         };
-        let price = price.unwrap_or(Price {
+        let price = price.unwrap_or(TransactionPrice {
             rule: FeeRule::FREE,
-            least: 0,
+            min_fee: 0,
         });
 
         let funds = if work_fee > 0 {
@@ -98,7 +98,7 @@ impl<'a> Bill<'a> {
         };
         let affordable = funds
             .min(unsigned.max_fee)
-            .saturating_sub(price.least)
+            .saturating_sub(price.min_fee)
             .checked_div(work_fee)
             .unwrap_or(u64::MAX);
 
@@ -115,7 +115,7 @@ impl<'a> Bill<'a> {
             payer,
             price,
             work_fee,
-            affordable,
+            affordable_work_units: affordable,
             lacks_permit,
             allowance,
         }
@@ -124,7 +124,7 @@ impl<'a> Bill<'a> {
     /// Returns whether a block must skip the transaction for lack of a permit. `is_new` is true for
     /// the sender's first transaction.
     pub(crate) fn is_barred(&self, is_new: bool) -> bool {
-        let may_begin = self
+        let may_add_sender = self
             .allowance
             .is_some_and(|own| own.left > 0 || self.payer == self.unsigned.sender);
 
@@ -132,15 +132,15 @@ impl<'a> Bill<'a> {
         let pays_proof = self.proof_units > 0
             && self
                 .allowance
-                .is_some_and(|own| self.after(own, self.proof_units).is_ok());
+                .is_some_and(|own| self.allowance_after(own, self.proof_units).is_ok());
 
         self.lacks_permit
-            && (is_new && !may_begin
+            && (is_new && !may_add_sender
                 || !pays_proof && self.runtime.needs_permit(&self.unsigned.body))
     }
 
     /// Returns `allowance` after charging `units`, applying the action's exemption if it has one.
-    fn after(&self, allowance: Allowance, units: u64) -> Result<Allowance, Fault> {
+    fn allowance_after(&self, allowance: Allowance, units: u64) -> Result<Allowance, Fault> {
         if units == 0 {
             return Ok(allowance);
         }
@@ -153,18 +153,19 @@ impl<'a> Bill<'a> {
         } else {
             allowance::Exemption::Never
         };
-        allowance.after(units, exemption, self.now)
+        allowance.after_charge(units, exemption, self.now)
     }
 
     /// Returns the most work that the payer can pay for. Where only new state keys have a fee, work has no price, so the
     /// allowance limits it.
     pub(crate) fn max_work(&self) -> u64 {
-        let limited = self
-            .allowance
-            .filter(|own| self.after(*own, TRANSACTION_WORK / WORK_UNIT).is_err());
-        let units = limited.map_or(self.affordable, |own| {
+        let limited = self.allowance.filter(|own| {
+            self.allowance_after(*own, TRANSACTION_WORK / WORK_UNIT)
+                .is_err()
+        });
+        let units = limited.map_or(self.affordable_work_units, |own| {
             own.left.max(
-                self.after(own, allowance::EXEMPT_UNITS)
+                self.allowance_after(own, allowance::EXEMPT_UNITS)
                     .map_or(0, |_| allowance::EXEMPT_UNITS),
             )
         });
@@ -175,16 +176,16 @@ impl<'a> Bill<'a> {
     }
 
     /// Returns why the payer cannot pay for `work`, or `None` if it can.
-    pub(crate) fn obstacle_to(&self, work: u64) -> Option<Skipped> {
+    pub(crate) fn skip_reason_for_work(&self, work: u64) -> Option<Skipped> {
         (work > self.max_work()).then(|| match self.allowance {
             Some(_) => Skipped::NotPermitted,
             None => Skipped::CannotPay {
-                fee: self.price.least.saturating_add(self.fee_for(work)),
+                fee: self.price.min_fee.saturating_add(self.fee_for_work(work)),
             },
         })
     }
 
-    fn fee_for(&self, work: u64) -> u64 {
+    fn fee_for_work(&self, work: u64) -> u64 {
         self.work_fee.saturating_mul(work / WORK_UNIT)
     }
 
@@ -205,40 +206,40 @@ impl<'a> Bill<'a> {
     pub(crate) fn settle(
         &self,
         state: &mut Overlay<'_>,
-        ran: Ran,
+        outcome: ModuleOutcome,
         bytes: usize,
     ) -> Result<(u64, Vec<Event>), u16> {
         // Running out of work below the protocol's limit means that the payer could not afford
         // more.
-        let events = ran.result.map_err(|code| match self.allowance {
-            _ if code != Fault::OutOfWork as u16 || ran.work == TRANSACTION_WORK => code,
+        let events = outcome.result.map_err(|code| match self.allowance {
+            _ if code != Fault::OutOfWork as u16 || outcome.work == TRANSACTION_WORK => code,
             Some(_) => Fault::NoAllowance as u16,
             None => FEE_TOO_LOW,
         })?;
 
         let leaves = state.new_leaves();
-        let work = ran.work / WORK_UNIT;
+        let work = outcome.work / WORK_UNIT;
         let fee = self
             .price
             .rule
             .fee(bytes, leaves)
-            .saturating_add(self.fee_for(ran.work));
+            .saturating_add(self.fee_for_work(outcome.work));
 
         match self.allowance {
             _ if fee > self.unsigned.max_fee => return Err(FEE_TOO_LOW),
             _ if fee > 0 || !self.lacks_permit => {
                 if self.rules.has_allowances() {
-                    allowance::refill(state, &events, &ran.appointed);
+                    allowance::refill(state, &events, &outcome.appointed);
                 }
             }
             Some(before) => {
                 let after = self
-                    .after(
+                    .allowance_after(
                         before,
                         leaves.saturating_add(work).saturating_add(self.proof_units),
                     )
                     .map_err(|fault| fault as u16)?;
-                self.use_allowance(state, after, &ran.appointed);
+                self.use_allowance(state, after, &outcome.appointed);
             }
             None if leaves == 0 => {}
             None if !Rule::Allowances.is_active(self.rules.protocol)
@@ -257,10 +258,11 @@ impl<'a> Bill<'a> {
                 .saturating_add(self.proof_units);
             self.use_allowance(
                 state,
-                self.after(before, units).unwrap_or(before.emptied()),
+                self.allowance_after(before, units)
+                    .unwrap_or(before.emptied()),
                 &[],
             );
         }
-        self.price.least.saturating_add(self.fee_for(work))
+        self.price.min_fee.saturating_add(self.fee_for_work(work))
     }
 }

@@ -13,7 +13,7 @@ const LIMIT: usize = 1 << 20;
 const LONG_LIMIT: usize = 256 << 20;
 /// Input size in bytes from which `LONG_LIMIT` applies instead, as for a genesis or a proof of all of an
 /// account's holdings.
-const LONG: usize = 128 << 10;
+const LONG_INPUT_BYTES: usize = 128 << 10;
 
 /// The bytes are not the canonical encoding of the expected type.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +35,7 @@ pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
 }
 
 /// Returns the encoded size of a value in bytes.
-pub(crate) fn length<T: Encode>(value: &T) -> usize {
+pub(crate) fn encoded_len<T: Encode>(value: &T) -> usize {
     let config = bincode::config::standard().with_fixed_int_encoding();
     let mut encoder = EncoderImpl::new(SizeWriter::default(), config);
     // Cannot fail, for the same reason as in `encode`.
@@ -53,7 +53,7 @@ pub(crate) fn length<T: Encode>(value: &T) -> usize {
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Malformed> {
     reject_trailing_bytes(
         bytes,
-        match bytes.len() < LONG {
+        match bytes.len() < LONG_INPUT_BYTES {
             true => bincode::decode_from_slice(bytes, config::<LIMIT>()),
             false => bincode::decode_from_slice(bytes, config::<LONG_LIMIT>()),
         },
@@ -66,7 +66,7 @@ pub(crate) fn decode_in_place<'a, T: BorrowDecode<'a, ()>>(
 ) -> Result<T, Malformed> {
     reject_trailing_bytes(
         bytes,
-        match bytes.len() < LONG {
+        match bytes.len() < LONG_INPUT_BYTES {
             true => bincode::borrow_decode_from_slice(bytes, config::<LIMIT>()),
             false => bincode::borrow_decode_from_slice(bytes, config::<LONG_LIMIT>()),
         },

@@ -3,9 +3,9 @@
 use wmall_rbft::{ChainId, Digest, Sequence, Time};
 
 use crate::block::Receipt;
-use crate::context::{Authority, Call, Context, TRANSACTION_WORK};
+use crate::context::{Authority, Context, ModuleCall, TRANSACTION_WORK};
 use crate::ids::{AccountId, TransactionId};
-use crate::protocol::Rules;
+use crate::protocol::BlockRules;
 use crate::runtime::Runtime;
 use crate::state::{Overlay, State, StateError};
 use crate::transaction::Body;
@@ -29,9 +29,9 @@ pub fn dry_run(
     let serve = |caller: u16, request: &Body, context: &mut Context<'_, '_>| {
         runtime.serve(caller, request, context)
     };
-    let call = Call {
+    let call = ModuleCall {
         module,
-        protocol: Rules::of(&state)?.protocol,
+        protocol: BlockRules::of(&state)?.protocol,
         authority: Authority::Account(sender),
         parameters: runtime.parameters(),
         serve: Some(&serve),
@@ -40,18 +40,18 @@ pub fn dry_run(
         max_work: TRANSACTION_WORK,
     };
 
-    let ran = call.run(&mut state, run);
+    let outcome = call.run(&mut state, run);
     state.discard();
     state.finish()?;
 
-    let code = ran.result.as_ref().err().copied().unwrap_or(0);
+    let code = outcome.result.as_ref().err().copied().unwrap_or(0);
     Ok((
         Receipt {
             id,
             code,
             fee: 0,
-            events: ran.result.unwrap_or_default(),
+            events: outcome.result.unwrap_or_default(),
         },
-        ran.reason,
+        outcome.reason,
     ))
 }

@@ -26,10 +26,10 @@ pub const DUE_AT_ONCE: usize = 256;
 const LATEST_MS: u64 = 1 << 48;
 
 /// Scheduled actions by time and serial number.
-const SCHEDULE: Table<Position, Due> = Table::new(0, "schedule");
-const SYSTEM: Table<Position, Due> = Table::new(0, "system-schedule");
+const SCHEDULE: Table<Position, DueAction> = Table::new(0, "schedule");
+const SYSTEM_SCHEDULE: Table<Position, DueAction> = Table::new(0, "system-schedule");
 /// The users' actions that wait for the end of a freeze, at their positions in [`SCHEDULE`].
-const POSTPONED: Table<Position, Due> = Table::new(0, "postponed");
+const POSTPONED: Table<Position, DueAction> = Table::new(0, "postponed");
 const LAST_SCHEDULED: Table<(), u64> = Table::new(0, "last-scheduled");
 /// The latest scheduled actions that failed, oldest first. Needs protocol 4.
 pub const FAILED_ACTIONS: Table<(), Vec<FailedAction>> = Table::new(0, "failed-actions");
@@ -85,9 +85,9 @@ pub enum Priority {
 }
 
 impl Priority {
-    fn table(self) -> Table<Position, Due> {
+    fn table(self) -> Table<Position, DueAction> {
         if self == Self::System {
-            SYSTEM
+            SYSTEM_SCHEDULE
         } else {
             SCHEDULE
         }
@@ -95,14 +95,14 @@ impl Priority {
 }
 
 /// Takes the due actions of one priority in order, without scanning those that it has already removed.
-pub(crate) struct Cursor {
+pub(crate) struct ScheduleCursor {
     priority: Priority,
     from: u128,
 }
 
 /// A scheduled action.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Due {
+pub(crate) struct DueAction {
     /// Earliest block time at which the action runs.
     pub(crate) at: Time,
     /// Serial number, so that actions with the same time run in the order in which they were scheduled.
@@ -119,12 +119,12 @@ pub(crate) struct Due {
 
 /// The length of the heap, and the next serial number. Removed from the state while the heap is empty.
 #[derive(Debug, Clone, Copy, Default, Encode, Decode)]
-struct Queue {
+struct HeapHeader {
     length: u64,
     next: u64,
 }
 
-impl Due {
+impl DueAction {
     pub(crate) fn new(
         at: Time,
         chain: ChainId,
@@ -151,12 +151,12 @@ impl Due {
     }
 }
 
-impl Queue {
+impl HeapHeader {
     fn of(state: &Overlay<'_>) -> Self {
         state.read(&keys::due_queue()).unwrap_or_default()
     }
 
-    fn keep(self, state: &mut Overlay<'_>) {
+    fn save(self, state: &mut Overlay<'_>) {
         match self.length {
             0 => state.remove(keys::due_queue()),
             _ => state.write(keys::due_queue(), &self),
@@ -170,7 +170,7 @@ fn position(at: u64, number: u64) -> Position {
 
 /// Returns the position of a named action. The name's hash replaces the serial number, with the top
 /// bit set so that the two cannot collide.
-pub(crate) fn named(module: u16, at: Time, name: &impl Encode) -> Position {
+pub(crate) fn named_position(module: u16, at: Time, name: &impl Encode) -> Position {
     let hash = keys::hash_entry(&encode(&(module, name)));
     position(
         at.0,
@@ -178,16 +178,16 @@ pub(crate) fn named(module: u16, at: Time, name: &impl Encode) -> Position {
     )
 }
 
-impl Cursor {
+impl ScheduleCursor {
     pub(crate) fn new(priority: Priority) -> Self {
         Self { priority, from: 0 }
     }
 
     /// Returns the next action, with its position if it is in the table.
-    fn peek(&self, state: &Overlay<'_>) -> Option<(Option<Position>, Due)> {
+    fn peek(&self, state: &Overlay<'_>) -> Option<(Option<Position>, DueAction)> {
         let is_user = self.priority == Priority::User;
-        let of_heap = is_user
-            .then(|| state.read::<Due>(&keys::due(0)))
+        let heap_head = is_user
+            .then(|| state.read::<DueAction>(&keys::due(0)))
             .flatten()
             .map(|due| (None, due));
 
@@ -197,10 +197,10 @@ impl Cursor {
             Rule::SystemSchedule
         };
         if !rule.is_active(protocol::version(state)) {
-            return of_heap;
+            return heap_head;
         }
 
-        let of_table = state
+        let table_head = state
             .scan(
                 &self.priority.table(),
                 self.from..=position(u64::MAX, u64::MAX).0,
@@ -208,9 +208,9 @@ impl Cursor {
             )
             .pop();
 
-        of_heap
+        heap_head
             .into_iter()
-            .chain(of_table.map(|(at, due)| (Some(at), due)))
+            .chain(table_head.map(|(at, due)| (Some(at), due)))
             .min_by_key(|(_, due)| due.at)
     }
 
@@ -219,7 +219,7 @@ impl Cursor {
         &mut self,
         state: &mut Overlay<'_>,
         now: Time,
-    ) -> Option<(Option<Position>, Due)> {
+    ) -> Option<(Option<Position>, DueAction)> {
         let (in_table, first) = self.peek(state).filter(|(_, first)| first.at <= now)?;
         if let Some(at) = in_table {
             state.remove(self.priority.table().key(&at));
@@ -243,7 +243,7 @@ impl Cursor {
 pub(crate) fn next(state: &Overlay<'_>) -> Option<Time> {
     [Priority::System, Priority::User]
         .into_iter()
-        .filter_map(|priority| Some(Cursor::new(priority).peek(state)?.1.at))
+        .filter_map(|priority| Some(ScheduleCursor::new(priority).peek(state)?.1.at))
         .min()
 }
 
@@ -253,16 +253,16 @@ pub(crate) fn insert(
     state: &mut Overlay<'_>,
     priority: Priority,
     place: Option<Position>,
-    due: Due,
+    due: DueAction,
 ) -> Position {
     insert_into(state, &priority.table(), place, due)
 }
 
 fn insert_into(
     state: &mut Overlay<'_>,
-    table: &Table<Position, Due>,
+    table: &Table<Position, DueAction>,
     place: Option<Position>,
-    mut due: Due,
+    mut due: DueAction,
 ) -> Position {
     let place = place.unwrap_or_else(|| {
         due.number = state
@@ -298,7 +298,7 @@ pub(crate) fn cancel(
 }
 
 /// Keeps a user's action until a freeze is lifted.
-pub(crate) fn postpone(state: &mut Overlay<'_>, place: Option<Position>, due: Due) {
+pub(crate) fn postpone(state: &mut Overlay<'_>, place: Option<Position>, due: DueAction) {
     insert_into(state, &POSTPONED, place, due);
 }
 
@@ -336,8 +336,8 @@ pub(crate) fn push(
     (chain, sender, by): (&ChainId, AccountId, TransactionId),
     body: Body,
 ) {
-    let Queue { length, next } = Queue::of(state);
-    let due = Due {
+    let HeapHeader { length, next } = HeapHeader::of(state);
+    let due = DueAction {
         at,
         number: next,
         chain: chain.0.0,
@@ -348,46 +348,46 @@ pub(crate) fn push(
 
     let mut place = length;
     while place > 0 {
-        let above = place.saturating_sub(1) / 2;
+        let parent = place.saturating_sub(1) / 2;
         let Some(other) = state
-            .read::<Due>(&keys::due(above))
+            .read::<DueAction>(&keys::due(parent))
             .filter(|o| o.order(&due).is_gt())
         else {
             break;
         };
         state.write(keys::due(place), &other);
-        place = above;
+        place = parent;
     }
     state.write(keys::due(place), &due);
 
-    Queue {
+    HeapHeader {
         length: length.saturating_add(1),
         next: next.saturating_add(1),
     }
-    .keep(state);
+    .save(state);
 }
 
 fn remove_root(state: &mut Overlay<'_>) {
-    let Queue { length, next } = Queue::of(state);
+    let HeapHeader { length, next } = HeapHeader::of(state);
     let end = length.saturating_sub(1);
-    let last: Option<Due> = state.read(&keys::due(end));
+    let last: Option<DueAction> = state.read(&keys::due(end));
     state.remove(keys::due(end));
 
     if let Some(last) = last.filter(|_| end > 0) {
         sift_down(state, last, end);
     }
-    Queue { length: end, next }.keep(state);
+    HeapHeader { length: end, next }.save(state);
 }
 
 /// Sifts `due` down from the vacant root of a heap of `length` entries.
-fn sift_down(state: &mut Overlay<'_>, due: Due, length: u64) {
+fn sift_down(state: &mut Overlay<'_>, due: DueAction, length: u64) {
     let mut place = 0u64;
     loop {
         let left = place.saturating_mul(2).saturating_add(1);
         let below = [left, left.saturating_add(1)]
             .into_iter()
             .filter(|below| *below < length);
-        let below = below.filter_map(|at| Some((at, state.read::<Due>(&keys::due(at))?)));
+        let below = below.filter_map(|at| Some((at, state.read::<DueAction>(&keys::due(at))?)));
         match below.min_by(|(_, one), (_, other)| one.order(other)) {
             Some((at, other)) if other.order(&due).is_lt() => {
                 state.write(keys::due(place), &other);
@@ -411,7 +411,7 @@ mod tests {
         /// Actions are popped in order of time, then of insertion, and an empty queue leaves no keys in the
         /// state.
         #[test]
-        fn acts_come_out_in_order(times in proptest::collection::vec(0u64..20, 0..60), taken in 0usize..60) {
+        fn actions_pop_in_order(times in proptest::collection::vec(0u64..20, 0..60), taken in 0usize..60) {
             let nothing = BTreeMap::new();
             let mut state = Overlay::new(&nothing);
             let mut expected = BTreeMap::new();
@@ -425,7 +425,7 @@ mod tests {
             let half = times.len() / 2;
             (0..half).for_each(|n| add(&mut state, &mut expected, n));
             for _ in 0..taken {
-                let due = Cursor::new(Priority::User).pop(&mut state, Time(10)).map(|(_, due)| due.body.payload[0]);
+                let due = ScheduleCursor::new(Priority::User).pop(&mut state, Time(10)).map(|(_, due)| due.body.payload[0]);
                 let first = expected.first_entry().filter(|e| e.key().0 <= 10).map(|e| e.remove());
                 prop_assert_eq!(due, first);
             }
@@ -433,11 +433,11 @@ mod tests {
             (half..times.len()).for_each(|n| add(&mut state, &mut expected, n));
             prop_assert_eq!(next(&state), expected.keys().next().map(|(at, _)| Time(*at)));
             while let Some((_, n)) = expected.pop_first() {
-                prop_assert_eq!(Cursor::new(Priority::User).pop(&mut state, Time(20)).map(|(_, due)| due.body.payload[0]), Some(n));
+                prop_assert_eq!(ScheduleCursor::new(Priority::User).pop(&mut state, Time(20)).map(|(_, due)| due.body.payload[0]), Some(n));
             }
-            prop_assert!(Cursor::new(Priority::User).pop(&mut state, Time(20)).is_none());
+            prop_assert!(ScheduleCursor::new(Priority::User).pop(&mut state, Time(20)).is_none());
 
-            state.keep();
+            state.commit();
             prop_assert!(state.finish().unwrap().is_empty(), "a queue that is empty leaves nothing");
         }
     }

@@ -12,10 +12,12 @@ mod scheduled;
 use wmall_rbft::{ChainId, Digest, Epoch, Sequence, SetChange, Time};
 
 use crate::account::{Account, Holding};
-use crate::bill::{Bill, FEE_TOO_LOW, Price};
+use crate::bill::{FEE_TOO_LOW, TransactionBill, TransactionPrice};
 use crate::block::{Block, Event, Header, Outcome, Receipt, ReceiptRoots, Skipped};
-use crate::codec::length;
-use crate::context::{Authority, BLOCK_WORK, Call, Context, GOV_MODULE, Ran, signed_for};
+use crate::codec::encoded_len;
+use crate::context::{
+    Authority, BLOCK_WORK, Context, GOV_MODULE, ModuleCall, ModuleOutcome, authorized_account,
+};
 use crate::due;
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
@@ -27,8 +29,8 @@ use crate::ids::{AccountId, TransactionId};
 use crate::keys::{self, Key};
 use crate::money::{self, MoneyError, fee_pot};
 use crate::parameters::Parameters;
-use crate::proofs::{Proofs, VerifyProofs, weight_of};
-use crate::protocol::{self, Rules};
+use crate::proofs::{BlockProofs, VerifyProofs, weight_of};
+use crate::protocol::{self, BlockRules};
 use crate::rules::Rule;
 use crate::runtime::Runtime;
 use crate::seats::Seats;
@@ -124,11 +126,11 @@ pub fn execute_with_ids(
     state.write(keys::history(), &history);
 
     enter_epoch(&mut state, block.epoch);
-    state.keep();
+    state.commit();
 
-    let rules = Rules::of(&state)?;
-    let proofs = Proofs::verified((runtime, rules.protocol), &block.transactions, verify);
-    let mut execution = Execution {
+    let rules = BlockRules::of(&state)?;
+    let proofs = BlockProofs::verify_batch((runtime, rules.protocol), &block.transactions, verify);
+    let mut execution = BlockExecution {
         runtime,
         block,
         rules,
@@ -156,18 +158,20 @@ pub fn execute_with_ids(
     // Fees come out of balances, so they cannot exceed the supply or overflow the fee account.
     if !Rule::LedgerEvents.is_active(rules.protocol)
         && fees > 0
-        && money::give(
+        && money::credit(
             &mut state,
-            (&fee_pot(), &fee_pot()),
-            (rules.fees.asset, fees),
+            &fee_pot(),
+            &fee_pot(),
+            rules.fees.asset,
+            fees,
             None,
         )
         .is_ok()
     {
-        state.keep();
+        state.commit();
     }
 
-    let change = Seats::of(&state).change()?;
+    let change = Seats::of(&state).pending_change()?;
     let wake_at = due::next(&state);
     let writes = state.finish()?;
     debug_assert_eq!(
@@ -207,28 +211,29 @@ pub fn execute_with_ids(
 }
 
 /// The execution of one block.
-struct Execution<'a> {
+struct BlockExecution<'a> {
     runtime: &'a dyn Runtime,
     block: &'a Block,
-    rules: Rules,
+    rules: BlockRules,
     /// The work done so far.
     work: u64,
-    proofs: Proofs,
+    proofs: BlockProofs,
     /// The human-readable cause if the last transaction failed or was skipped.
     reason: Option<String>,
     details: Option<Vec<u8>>,
 }
 
-impl Execution<'_> {
+impl BlockExecution<'_> {
     /// Runs a module in a new context.
     fn call(
         &mut self,
         state: &mut Overlay<'_>,
-        (module, authority): (u16, Authority<'_>),
+        module: u16,
+        authority: Authority<'_>,
         (chain, sender, id): (ChainId, AccountId, TransactionId),
         max_work: u64,
         run: impl FnOnce(&mut Context<'_, '_>) -> Result<(), u16>,
-    ) -> Ran {
+    ) -> ModuleOutcome {
         let protocol = self.rules.protocol;
         let parameters = self.runtime.parameters();
         let block = (chain, self.block.sequence, self.block.time);
@@ -238,7 +243,7 @@ impl Execution<'_> {
             runtime.serve(caller, request, context)
         };
 
-        let mut ran = Call {
+        let mut outcome = ModuleCall {
             module,
             protocol,
             authority,
@@ -250,17 +255,18 @@ impl Execution<'_> {
         }
         .run(state, run);
 
-        self.work = self.work.saturating_add(ran.work);
-        self.reason = ran.reason.take();
-        self.details = ran.details.take();
-        ran
+        self.work = self.work.saturating_add(outcome.work);
+        self.reason = outcome.reason.take();
+        self.details = outcome.details.take();
+        outcome
     }
 
     /// Charges a fee, and returns its event if there is one.
-    fn pay(
+    fn pay_fee(
         &mut self,
         state: &mut Overlay<'_>,
-        (from, id): (AccountId, &TransactionId),
+        from: AccountId,
+        id: &TransactionId,
         units: u64,
     ) -> Result<Option<Event>, MoneyError> {
         if units == 0 {
@@ -271,17 +277,20 @@ impl Execution<'_> {
         let pot = fee_pot();
         accrual::before_move(
             state,
-            (self.rules.protocol, self.block.time),
-            (Some(&from), Some(&pot)),
-            (asset, units),
+            self.rules.protocol,
+            self.block.time,
+            Some(&from),
+            Some(&pot),
+            asset,
+            units,
         );
-        money::take(state, (&from, &pot), (asset, units), Some(id))
+        money::debit(state, &from, &pot, asset, units, Some(id))
             .inspect_err(|error| self.reason = Some(format!("cannot pay the fee: {error}")))?;
 
         if !Rule::LedgerEvents.is_active(self.rules.protocol) {
             return Ok(None);
         }
-        money::give(state, (&pot, &from), (asset, units), Some(id))?;
+        money::credit(state, &pot, &from, asset, units, Some(id))?;
         Ok(Some(LedgerEvent::Fee { asset, from, units }.event()))
     }
 
@@ -300,14 +309,14 @@ impl Execution<'_> {
         }
 
         let mut sender =
-            signed_for(state, transaction, &unsigned.sender).ok_or(Skipped::NotAllowed)?;
+            authorized_account(state, transaction, &unsigned.sender).ok_or(Skipped::NotAllowed)?;
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
         if payer != unsigned.sender {
-            signed_for(state, transaction, &payer).ok_or(Skipped::NotAllowed)?;
+            authorized_account(state, transaction, &payer).ok_or(Skipped::NotAllowed)?;
         }
 
-        let free_act = free_act((runtime, self.rules.protocol), state, unsigned, now);
-        if is_suspended(state, &self.rules, unsigned) && free_act.is_none() {
+        let free_counter = next_free_counter(runtime, self.rules.protocol, state, unsigned, now);
+        if is_suspended(state, &self.rules, unsigned) && free_counter.is_none() {
             return Err(Skipped::Suspended);
         }
 
@@ -317,54 +326,58 @@ impl Execution<'_> {
             Some(_) => {}
             None => return Err(Skipped::NotAllowed),
         }
-        sender.advance(unsigned.lane);
+        sender.advance_nonce(unsigned.lane);
 
         // Free system transactions always fit, so that full blocks cannot keep the council out.
         let weight = weight_of((runtime, self.rules.protocol), &unsigned.body);
-        if self.work >= BLOCK_WORK && free_act.is_none() || !self.proofs.has_room(weight) {
+        if self.work >= BLOCK_WORK && free_counter.is_none() || !self.proofs.has_room(weight) {
             return Err(Skipped::BlockFull);
         }
 
         let rules = self.rules;
-        let rule = if free_act.is_some() {
+        let rule = if free_counter.is_some() {
             FeeRule::FREE
         } else {
             self.rules.fees.with_proof(weight)
         };
 
         // The nonce and the free-transaction count are consumed whether or not the body succeeds.
-        let use_up = |state: &mut Overlay<'_>| {
+        let consume_nonce = |state: &mut Overlay<'_>| {
             state.write(keys::account(&unsigned.sender), &sender);
-            if let Some((key, count)) = free_act {
+            if let Some((key, count)) = free_counter {
                 state.write(key, &count);
             }
         };
-        let bytes = length(transaction);
+        let bytes = encoded_len(transaction);
 
         // Check the minimum fee: the cost of consuming the nonce without running the body.
-        use_up(state);
+        consume_nonce(state);
         let added = state.new_leaves();
         let is_new = added > 0;
-        let least = rule.fee(bytes, added);
-        let can_pay = least <= unsigned.max_fee && self.pay(state, (payer, &id), least).is_ok();
+        let min_fee = rule.fee(bytes, added);
+        let can_pay =
+            min_fee <= unsigned.max_fee && self.pay_fee(state, payer, &id, min_fee).is_ok();
         state.discard();
         if !can_pay {
-            return Err(Skipped::CannotPay { fee: least });
+            return Err(Skipped::CannotPay { fee: min_fee });
         }
 
-        let price = free_act.is_none().then_some(Price { rule, least });
-        let bill = Bill::new(runtime, state, rules, unsigned, now, price);
+        let price = free_counter
+            .is_none()
+            .then_some(TransactionPrice { rule, min_fee });
+        let bill = TransactionBill::new(runtime, state, rules, unsigned, now, price);
         if bill.is_barred(is_new) {
             return Err(Skipped::NotPermitted);
         }
 
-        use_up(state);
+        consume_nonce(state);
         let origin = (ChainId(Digest(unsigned.chain)), unsigned.sender, id);
-        let is_proven = weight == 0 || self.proofs.admit(runtime, (unsigned, &id), weight);
+        let is_proven = weight == 0 || self.proofs.admit(runtime, unsigned, &id, weight);
         let authority = Authority::Transaction(transaction);
-        let ran = self.call(
+        let outcome = self.call(
             state,
-            (unsigned.body.module, authority),
+            unsigned.body.module,
+            authority,
             origin,
             bill.max_work(),
             |context| {
@@ -376,16 +389,16 @@ impl Execution<'_> {
             },
         );
 
-        let work = ran.work;
-        if ran.result == Err(Fault::OutOfWork as u16) {
+        let work = outcome.work;
+        if outcome.result == Err(Fault::OutOfWork as u16) {
             self.reason = None;
         }
 
-        let code = match bill.settle(state, ran, bytes) {
-            Ok((fee, mut events)) => match self.pay(state, (payer, &id), fee) {
+        let code = match bill.settle(state, outcome, bytes) {
+            Ok((fee, mut events)) => match self.pay_fee(state, payer, &id, fee) {
                 Ok(paid) => {
                     events.extend(paid);
-                    state.keep();
+                    state.commit();
                     return Ok(Receipt {
                         id,
                         code: 0,
@@ -400,14 +413,14 @@ impl Execution<'_> {
 
         // The body failed. Roll it back, and charge the minimum fee and the work, which are known to be payable.
         state.discard();
-        use_up(state);
+        consume_nonce(state);
         let fee = bill.settle_failure(state, work);
         let events = self
-            .pay(state, (payer, &id), fee)
+            .pay_fee(state, payer, &id, fee)
             .into_iter()
             .flatten()
             .collect();
-        state.keep();
+        state.commit();
 
         Ok(Receipt {
             id,
@@ -420,7 +433,7 @@ impl Execution<'_> {
 
 /// Whether the sender or the fee payer is locked out by a freeze. A suspended validator can still
 /// send its free system transactions.
-fn is_suspended(state: &Overlay<'_>, rules: &Rules, unsigned: &Unsigned) -> bool {
+fn is_suspended(state: &Overlay<'_>, rules: &BlockRules, unsigned: &Unsigned) -> bool {
     Rule::Suspensions.is_active(rules.protocol)
         && [unsigned.sender]
             .iter()
@@ -448,9 +461,9 @@ pub fn would_skip(
     let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
     let signed = [unsigned.sender, payer]
         .iter()
-        .all(|id| signed_for(&state, transaction, id).is_some());
+        .all(|id| authorized_account(&state, transaction, id).is_some());
 
-    let rules = Rules::of(&state)?;
+    let rules = BlockRules::of(&state)?;
     let rule = rules
         .fees
         .with_proof(weight_of((runtime, rules.protocol), &unsigned.body));
@@ -459,48 +472,48 @@ pub fn would_skip(
         && state
             .read::<Account>(&keys::account(&unsigned.sender))
             .is_none();
-    let fee = rule.fee(length(transaction), is_new.into());
+    let fee = rule.fee(encoded_len(transaction), is_new.into());
 
-    let is_free = || free_act((runtime, rules.protocol), &state, unsigned, now).is_some();
-    let has = || {
+    let is_free = || next_free_counter(runtime, rules.protocol, &state, unsigned, now).is_some();
+    let payer_balance = || {
         state
             .read::<Holding>(&keys::holding(&payer, rule.asset))
             .map_or(0, |held| held.balance)
     };
 
-    let found = if !signed {
+    let skip_reason = if !signed {
         Some(Skipped::NotAllowed)
     } else if is_suspended(&state, &rules, unsigned) && !is_free() {
         Some(Skipped::Suspended)
-    } else if fee > 0 && !is_free() && (fee > unsigned.max_fee || fee > has()) {
+    } else if fee > 0 && !is_free() && (fee > unsigned.max_fee || fee > payer_balance()) {
         Some(Skipped::CannotPay { fee })
     } else if (is_new || runtime.needs_permit(&unsigned.body))
-        && Bill::new(
+        && TransactionBill::new(
             runtime,
             &state,
             rules,
             unsigned,
             now,
-            Some(Price { rule, least: fee }),
+            Some(TransactionPrice { rule, min_fee: fee }),
         )
         .is_barred(is_new)
         && !is_free()
     {
         Some(Skipped::NotPermitted)
     } else if let work @ 1.. = runtime.declared_work(&unsigned.body) {
-        Bill::new(
+        TransactionBill::new(
             runtime,
             &state,
             rules,
             unsigned,
             now,
-            Some(Price { rule, least: fee }),
+            Some(TransactionPrice { rule, min_fee: fee }),
         )
-        .obstacle_to(work)
+        .skip_reason_for_work(work)
     } else {
         None
     };
-    state.finish().map(|_| found)
+    state.finish().map(|_| skip_reason)
 }
 
 /// Simulates a transaction in a block at the height and time in `place`. Returns its receipt with the fee, or
@@ -547,7 +560,7 @@ pub fn simulate(
     let mut state = Overlay::new(below);
     let mut transaction = transaction.clone();
     let unsigned = &transaction.unsigned;
-    let nonce = signed_for(&state, &transaction, &unsigned.sender)
+    let nonce = authorized_account(&state, &transaction, &unsigned.sender)
         .and_then(|known| known.nonce(unsigned.lane));
     transaction.unsigned = Unsigned {
         nonce: nonce.unwrap_or(0),
@@ -567,12 +580,12 @@ pub fn simulate(
         proposal: none,
         transactions,
     };
-    let mut execution = Execution {
+    let mut execution = BlockExecution {
         runtime,
         block: &block,
-        rules: Rules::of(&state)?,
+        rules: BlockRules::of(&state)?,
         work: 0,
-        proofs: Proofs::assumed(),
+        proofs: BlockProofs::assume_valid(),
         reason: None,
         details: None,
     };
@@ -598,8 +611,9 @@ pub(crate) fn enter_epoch(state: &mut Overlay<'_>, epoch: Epoch) {
 ///
 /// Returns `None` unless this is a system transaction of a validator or the council, within the
 /// daily quota.
-fn free_act(
-    (runtime, protocol): (&dyn Runtime, u16),
+fn next_free_counter(
+    runtime: &dyn Runtime,
+    protocol: u16,
     state: &Overlay<'_>,
     unsigned: &Unsigned,
     now: Time,
@@ -610,7 +624,7 @@ fn free_act(
         Seats::of(state).key_of(sender)?;
     }
 
-    let (key, allowance) = match body.module {
+    let (key, quota) = match body.module {
         GOV_MODULE if body.payload.len() <= MAX_GOV_BYTES => (GOV_ACTS.key(sender), FREE_GOV_ACTS),
         _ => (keys::free_acts(sender), FREE_ACTS),
     };
@@ -619,5 +633,5 @@ fn free_act(
     let before = before
         .filter(|(day, _)| *day == today)
         .map_or(0, |(_, count)| count);
-    (before < allowance).then(|| (key, (today, before.saturating_add(1))))
+    (before < quota).then(|| (key, (today, before.saturating_add(1))))
 }

@@ -38,7 +38,7 @@ impl FeeRule {
     pub fn with_proof(self, weight: u32) -> Self {
         Self {
             base: self
-                .of_plain_transfer()
+                .plain_transfer_fee()
                 .saturating_mul(weight.into())
                 .saturating_add(self.base),
             ..self
@@ -56,7 +56,7 @@ impl FeeRule {
     }
 
     /// Returns the fee of a plain transfer, in which proofs and work are priced.
-    pub(crate) fn of_plain_transfer(&self) -> u64 {
+    pub(crate) fn plain_transfer_fee(&self) -> u64 {
         self.fee(256, 0)
     }
 }

@@ -17,7 +17,8 @@ use crate::keys::{self, Key};
 use crate::money;
 use crate::parameters::{BadParameters, Parameters};
 use crate::protocol::{
-    self, NEWEST_PROTOCOL, NEXT_PROTOCOL, NEXT_VALUES, PREDECESSORS, PROTOCOL, UPGRADED_FROM,
+    self, NEWEST_PROTOCOL, NEXT_MODULE_PARAMETERS, NEXT_PROTOCOL, PREDECESSORS, PROTOCOL,
+    UPGRADED_FROM,
 };
 use crate::rules::Rule;
 use crate::seats::{REMEMBERED, Seats, is_address};
@@ -284,9 +285,9 @@ impl Genesis {
             .as_ref()
             .filter(|_| Rule::Predecessors.is_active(protocol))
         {
-            let mut all = state.get(&PREDECESSORS, &()).unwrap_or_default();
-            all.push(predecessor.chain);
-            state.put(&PREDECESSORS, &(), &all);
+            let mut predecessors = state.get(&PREDECESSORS, &()).unwrap_or_default();
+            predecessors.push(predecessor.chain);
+            state.put(&PREDECESSORS, &(), &predecessors);
             if inherited < protocol {
                 state.put(&UPGRADED_FROM, &(), &inherited);
             }
@@ -294,7 +295,7 @@ impl Genesis {
 
         // A successor does not inherit pending changes, former validator sets or the block history.
         state.remove(NEXT_PROTOCOL.key(&()));
-        state.remove(NEXT_VALUES.key(&()));
+        state.remove(NEXT_MODULE_PARAMETERS.key(&()));
         let last = Seats::of(&state).epoch.0;
         (last.saturating_sub(REMEMBERED)..=last)
             .for_each(|epoch| state.remove(keys::former_seats(Epoch(epoch))));
@@ -323,15 +324,15 @@ impl Genesis {
             &Account::shared(council(), keys, threshold)?,
         );
 
-        self.make_assets(&mut state)?;
+        self.create_assets(&mut state)?;
         self.parameters.check(&state)?;
         state.write(keys::parameters(), &self.parameters);
 
-        state.keep();
+        state.commit();
         Ok(state)
     }
 
-    fn make_assets(&self, state: &mut Overlay<'_>) -> Result<(), BadGenesis> {
+    fn create_assets(&self, state: &mut Overlay<'_>) -> Result<(), BadGenesis> {
         let known = state.read::<u32>(&keys::asset_count()).unwrap_or(0);
         let count = known.saturating_add(u32::try_from(self.assets.len()).unwrap_or(u32::MAX));
         state.write(keys::asset_count(), &count);
@@ -351,7 +352,7 @@ impl Genesis {
                     .checked_add(*units)
                     .filter(|_| !is_invalid)
                     .ok_or(BadGenesis::Balances(id))?;
-                let given = money::give(state, (account, account), (id, *units), None);
+                let given = money::credit(state, account, account, id, *units, None);
                 given.map_err(|_| BadGenesis::Balances(id))?;
             }
 

@@ -7,20 +7,20 @@ use wmall_rbft::Digest;
 
 /// Returns the leaf hash of an entry (RFC 9162, section 2.1.1).
 pub fn leaf(hash: &Digest) -> Digest {
-    node(0, &[hash])
+    hash_tagged(0, &[hash])
 }
 
-pub(crate) fn inner(left: &Digest, right: &Digest) -> Digest {
-    node(1, &[left, right])
+pub(crate) fn hash_inner(left: &Digest, right: &Digest) -> Digest {
+    hash_tagged(1, &[left, right])
 }
 
 /// Returns the root of the empty tree.
-fn empty() -> Digest {
+fn empty_root() -> Digest {
     Digest(*blake3::hash(&[]).as_bytes())
 }
 
 /// Hashes a tag byte followed by at most two hashes.
-fn node(tag: u8, hashes: &[&Digest]) -> Digest {
+fn hash_tagged(tag: u8, hashes: &[&Digest]) -> Digest {
     // Hash one buffer, because feeding a hasher piecewise costs more than the hash itself.
     let mut bytes = [tag; 65];
     let (_, rest) = bytes.split_at_mut(1);
@@ -33,18 +33,18 @@ fn node(tag: u8, hashes: &[&Digest]) -> Digest {
 }
 
 /// Returns the largest power of two less than `count`, which must be at least 2.
-fn split(count: usize) -> usize {
+fn split_point(count: usize) -> usize {
     count.div_ceil(2).next_power_of_two()
 }
 
 /// Returns the Merkle root over `hashes`. The root of an empty list is the hash of the empty string.
 pub(crate) fn root(hashes: &[Digest]) -> Digest {
     match hashes {
-        [] => empty(),
+        [] => empty_root(),
         [only] => leaf(only),
         many => {
-            let (left, right) = many.split_at(split(many.len()).min(many.len()));
-            inner(&root(left), &root(right))
+            let (left, right) = many.split_at(split_point(many.len()).min(many.len()));
+            hash_inner(&root(left), &root(right))
         }
     }
 }
@@ -92,7 +92,7 @@ impl Frontier {
         // Each trailing 1 bit of the count is a complete subtree of the same size as `peak`, so merge them.
         for _ in 0..self.count.trailing_ones() {
             if let Some(left) = self.peaks.pop() {
-                peak = inner(&left, &peak);
+                peak = hash_inner(&left, &peak);
             }
         }
 
@@ -104,9 +104,9 @@ impl Frontier {
     pub fn root(&self) -> Digest {
         let mut peaks = self.peaks.iter().rev();
         let Some(last) = peaks.next() else {
-            return empty();
+            return empty_root();
         };
-        peaks.fold(*last, |right, left| inner(left, &right))
+        peaks.fold(*last, |right, left| hash_inner(left, &right))
     }
 }
 
@@ -117,13 +117,13 @@ pub fn prove_inclusion(hashes: &[Digest], index: usize) -> Option<Vec<Digest>> {
         [_] if index == 0 => Some(Vec::new()),
         [] | [_] => None,
         many => {
-            let at = split(many.len()).min(many.len());
+            let at = split_point(many.len()).min(many.len());
             let (left, right) = many.split_at(at);
-            let (mut path, beside) = match index.checked_sub(at) {
+            let (mut path, sibling) = match index.checked_sub(at) {
                 None => (prove_inclusion(left, index)?, root(right)),
                 Some(index) => (prove_inclusion(right, index)?, root(left)),
             };
-            path.push(beside);
+            path.push(sibling);
             Some(path)
         }
     }
@@ -144,18 +144,18 @@ pub fn verify_inclusion(
     let mut at = index;
     let mut last = count.saturating_sub(1);
     let mut own = leaf(hash);
-    for beside in path {
+    for sibling in path {
         if last == 0 {
             return false;
         }
         if at & 1 == 1 || at == last {
-            own = inner(beside, &own);
+            own = hash_inner(sibling, &own);
             while at & 1 == 0 && at != 0 {
                 at >>= 1;
                 last >>= 1;
             }
         } else {
-            own = inner(&own, beside);
+            own = hash_inner(&own, sibling);
         }
         at >>= 1;
         last >>= 1;
@@ -183,13 +183,13 @@ fn subproof(hashes: &[Digest], count: usize, is_known: bool) -> Vec<Digest> {
         };
     }
 
-    let at = split(hashes.len()).min(hashes.len());
+    let at = split_point(hashes.len()).min(hashes.len());
     let (left, right) = hashes.split_at(at);
-    let (mut path, beside) = match count.checked_sub(at) {
+    let (mut path, sibling) = match count.checked_sub(at) {
         None | Some(0) => (subproof(left, count, is_known), root(right)),
         Some(rest) => (subproof(right, rest, false), root(left)),
     };
-    path.push(beside);
+    path.push(sibling);
     path
 }
 
@@ -225,19 +225,19 @@ pub fn verify_consistency(
 
     let mut old = *start;
     let mut new = *start;
-    for beside in path {
+    for sibling in path {
         if last == 0 {
             return false;
         }
         if at & 1 == 1 || at == last {
-            old = inner(beside, &old);
-            new = inner(beside, &new);
+            old = hash_inner(sibling, &old);
+            new = hash_inner(sibling, &new);
             while at & 1 == 0 && at != 0 {
                 at >>= 1;
                 last >>= 1;
             }
         } else {
-            new = inner(&new, beside);
+            new = hash_inner(&new, sibling);
         }
         at >>= 1;
         last >>= 1;
@@ -251,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frontier_has_the_root_of_the_whole_and_each_hash_proves_itself() {
+    fn inclusion_proofs_verify_against_frontier_root() {
         let hashes: Vec<Digest> = (0..70u8).map(|i| Digest([i; 32])).collect();
         let mut frontier = Frontier::default();
         assert_eq!(frontier.root(), root(&[]));

@@ -32,12 +32,12 @@ pub struct DecimalPairs;
 
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a number or a decimal string")]
-enum Written {
+enum NumberOrText {
     Number(u64),
     Text(String),
 }
 
-impl Written {
+impl NumberOrText {
     fn number<E: serde::de::Error>(self) -> Result<u64, E> {
         match self {
             Self::Number(number) => Ok(number),
@@ -56,7 +56,7 @@ mod functions {
         }
 
         pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-            Written::deserialize(from)?.number()
+            NumberOrText::deserialize(from)?.number()
         }
     }
 
@@ -66,8 +66,8 @@ mod functions {
         }
 
         pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
-            Option::<Written>::deserialize(from)?
-                .map(Written::number)
+            Option::<NumberOrText>::deserialize(from)?
+                .map(NumberOrText::number)
                 .transpose()
         }
     }

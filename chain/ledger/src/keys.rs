@@ -12,7 +12,7 @@ pub type Key = [u8; 32];
 
 /// Selects an entry within an account's key range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Entry {
+enum AccountEntry {
     Account,
     Holding(AssetId),
 }
@@ -27,10 +27,10 @@ pub(crate) fn join(table: &[u8], entry: &[u8]) -> Key {
     key
 }
 
-fn of_account(account: &AccountId, entry: Entry) -> Key {
+fn of_account(account: &AccountId, entry: AccountEntry) -> Key {
     let entry = match entry {
-        Entry::Account => [0; 32],
-        Entry::Holding(asset) => {
+        AccountEntry::Account => [0; 32],
+        AccountEntry::Holding(asset) => {
             blake3::derive_key("wmall 2026 holding v1", &asset.0.to_le_bytes())
         }
     };
@@ -39,12 +39,12 @@ fn of_account(account: &AccountId, entry: Entry) -> Key {
 
 /// Returns the state key of an account's record, which holds its signing keys and nonces.
 pub fn account(id: &AccountId) -> Key {
-    of_account(id, Entry::Account)
+    of_account(id, AccountEntry::Account)
 }
 
 /// Returns the state key of an account's balance of an asset.
 pub fn holding(id: &AccountId, asset: AssetId) -> Key {
-    of_account(id, Entry::Holding(asset))
+    of_account(id, AccountEntry::Holding(asset))
 }
 
 /// Returns the first and last state key of an account's range.
@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_account_has_lies_between_its_first_and_last_key() {
+    fn account_entries_lie_within_its_key_range() {
         let id = AccountId([7; 32]);
         let (first, last) = range_of(&id);
         assert_eq!(account(&id), first);

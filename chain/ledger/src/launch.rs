@@ -2,11 +2,11 @@
 
 use wmall_rbft::{ChainId, Sequence};
 
-use crate::context::{Authority, Call, Context};
+use crate::context::{Authority, Context, ModuleCall};
 use crate::genesis::{BadGenesis, Genesis, council};
 use crate::ids::{AssetId, TransactionId};
 use crate::keys;
-use crate::protocol::{self, ModuleParameter, VALUES};
+use crate::protocol::{self, MODULE_PARAMETERS, ModuleParameter};
 use crate::state::{Overlay, State, Writes};
 
 /// The protocol to which a new chain upgrades itself before its first block.
@@ -102,8 +102,12 @@ impl<'a> Launch<'a> {
     pub fn set(&mut self, name: &str, value: u64) -> Result<(), BadGenesis> {
         ModuleParameter::check(self.parameters, self.protocol, name, value)
             .map_err(BadGenesis::Section)?;
-        protocol::merge(&mut self.state, &VALUES, [(name.to_string(), value)]);
-        self.state.keep();
+        protocol::merge(
+            &mut self.state,
+            &MODULE_PARAMETERS,
+            [(name.to_string(), value)],
+        );
+        self.state.commit();
         Ok(())
     }
 
@@ -118,7 +122,7 @@ impl<'a> Launch<'a> {
         module: u16,
         step: impl FnOnce(&mut Context<'_, '_>) -> Result<(), String>,
     ) -> Result<(), BadGenesis> {
-        let call = Call {
+        let call = ModuleCall {
             module,
             protocol: self.protocol,
             authority: Authority::Genesis,
@@ -129,13 +133,14 @@ impl<'a> Launch<'a> {
             origin: (council(), TransactionId([0; 32])),
         };
 
-        let ran = call.run(&mut self.state, |context| {
+        let outcome = call.run(&mut self.state, |context| {
             step(context).map_err(|why| context.reject(u16::MAX, why))
         });
-        ran.result
-            .map_err(|_| BadGenesis::Section(ran.reason.unwrap_or_default()))?;
+        outcome
+            .result
+            .map_err(|_| BadGenesis::Section(outcome.reason.unwrap_or_default()))?;
 
-        self.state.keep();
+        self.state.commit();
         Ok(())
     }
 

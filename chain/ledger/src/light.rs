@@ -176,13 +176,13 @@ impl LightClient {
             checkpoint,
             certificate,
         } = certified;
-        let set = self.set(checkpoint.epoch)?;
+        let set = self.trusted_set(checkpoint.epoch)?;
 
         let vote = &certificate.vote;
-        let is_its = vote.kind == VoteKind::Checkpoint
+        let vote_matches = vote.kind == VoteKind::Checkpoint
             && vote.sequence == checkpoint.sequence
             && vote.digest == checkpoint.digest();
-        if !is_its {
+        if !vote_matches {
             return Err(NotProven::OtherCheckpoint);
         }
 
@@ -203,7 +203,7 @@ impl LightClient {
     }
 
     /// Returns the validator set of an epoch, if it is known and recent enough to trust.
-    pub(crate) fn set(&self, epoch: Epoch) -> Result<&ValidatorSet, NotProven> {
+    pub(crate) fn trusted_set(&self, epoch: Epoch) -> Result<&ValidatorSet, NotProven> {
         let set = self.sets.get(epoch).ok_or(NotProven::UnknownEpoch(epoch))?;
         if epoch.0.saturating_add(1) < self.newest().0 {
             Err(NotProven::OldEpoch(epoch))

@@ -52,9 +52,10 @@ pub(crate) fn holding(state: &Overlay<'_>, account: &AccountId, asset: AssetId) 
         .unwrap_or(Holding::new(asset))
 }
 
-fn change(
+fn update_balance(
     state: &mut Overlay<'_>,
-    (account, other): (&AccountId, &AccountId),
+    account: &AccountId,
+    other: &AccountId,
     asset: AssetId,
     by: Option<&TransactionId>,
     balance: impl FnOnce(u64) -> Result<u64, MoneyError>,
@@ -66,10 +67,12 @@ fn change(
 }
 
 /// Debits an account. The caller must credit the units to another account or lower the supply.
-pub(crate) fn take(
+pub(crate) fn debit(
     state: &mut Overlay<'_>,
-    (from, to): (&AccountId, &AccountId),
-    (asset, units): (AssetId, u64),
+    from: &AccountId,
+    to: &AccountId,
+    asset: AssetId,
+    units: u64,
     by: Option<&TransactionId>,
 ) -> Result<(), MoneyError> {
     let less = |has: u64| {
@@ -79,17 +82,19 @@ pub(crate) fn take(
             wanted: units,
         })
     };
-    change(state, (from, to), asset, by, less)
+    update_balance(state, from, to, asset, by, less)
 }
 
 /// Credits an account. The caller must have debited the units from another account or raised the supply.
-pub(crate) fn give(
+pub(crate) fn credit(
     state: &mut Overlay<'_>,
-    (to, from): (&AccountId, &AccountId),
-    (asset, units): (AssetId, u64),
+    to: &AccountId,
+    from: &AccountId,
+    asset: AssetId,
+    units: u64,
     by: Option<&TransactionId>,
 ) -> Result<(), MoneyError> {
-    change(state, (to, from), asset, by, |has| {
+    update_balance(state, to, from, asset, by, |has| {
         has.checked_add(units).ok_or(MoneyError::Overflow(asset))
     })
 }

@@ -63,21 +63,21 @@ impl LightClient {
             certificate,
         } = &found.block;
         let vote = &certificate.vote;
-        let is_its = vote.kind == VoteKind::Commit
+        let vote_matches = vote.kind == VoteKind::Commit
             && (vote.epoch, vote.sequence) == (proposal.epoch, proposal.sequence)
             && vote.digest == proposal.digest(self.chain());
-        if !is_its {
+        if !vote_matches {
             return Err(NotProven::OtherBlock);
         }
 
-        certificate.verify(self.chain(), self.set(vote.epoch)?, checker)?;
+        certificate.verify(self.chain(), self.trusted_set(vote.epoch)?, checker)?;
 
         let is_in_block = proposal
             .batches
             .contains(&Batch::digest_of(&found.origin, &found.payload));
-        let all = split_batch(&found.payload).unwrap_or_default();
-        let is_it = |bytes: &[u8]| Transaction::read(bytes).is_ok_and(|(_, found)| found == *id);
-        if is_in_block && all.into_iter().any(is_it) {
+        let transactions = split_batch(&found.payload).unwrap_or_default();
+        let has_id = |bytes: &[u8]| Transaction::read(bytes).is_ok_and(|(_, found)| found == *id);
+        if is_in_block && transactions.into_iter().any(has_id) {
             Ok(())
         } else {
             Err(NotProven::Transaction)

@@ -19,7 +19,7 @@ use nomt_core::hasher::NodeHasher;
 use nomt_core::trie::{InternalData, Node, NodeKind, TERMINATOR};
 use wmall_rbft::Digest;
 
-use self::nodes::{Nodes, UpdatedLeaf};
+use self::nodes::{NodeBuilder, UpdatedLeaf};
 pub use self::page::is_inner;
 use self::page::{ChildSummary, FANOUT, Leaf, Page, Shortcut, write_inner, write_leaves};
 pub use self::paged::PagedState;
@@ -61,7 +61,7 @@ impl PageId {
     }
 
     /// Returns the nibble of `key` that follows this page's prefix.
-    fn half(&self, key: &Key) -> u8 {
+    fn next_nibble(&self, key: &Key) -> u8 {
         let byte = key.get(usize::from(self.depth / 2)).copied().unwrap_or(0);
         if self.depth.is_multiple_of(2) {
             byte >> 4
@@ -70,13 +70,13 @@ impl PageId {
         }
     }
 
-    fn child(&self, half: u8) -> Self {
+    fn child(&self, nibble: u8) -> Self {
         let mut prefix = self.prefix;
         if let Some(byte) = prefix.get_mut(usize::from(self.depth / 2)) {
             *byte |= if self.depth.is_multiple_of(2) {
-                half << 4
+                nibble << 4
             } else {
-                half
+                nibble
             };
         }
 
@@ -86,7 +86,7 @@ impl PageId {
         }
     }
 
-    fn bits(&self) -> usize {
+    fn depth_bits(&self) -> usize {
         usize::from(self.depth).saturating_mul(NIBBLE_BITS)
     }
 }
@@ -124,21 +124,21 @@ impl Pages for BTreeMap<PageId, Vec<u8>> {
 }
 
 /// Encoding of an empty page.
-const EMPTY: &[u8] = &[0; 12];
+const EMPTY_PAGE: &[u8] = &[0; 12];
 
 /// Unwraps a page whose parent says that it has `leaves` leaves. A missing page counts as empty only if that
 /// number is 0, and is otherwise an error.
-fn present(page: Option<Vec<u8>>, leaves: u64) -> Result<Vec<u8>, StateError> {
+fn require_page(page: Option<Vec<u8>>, leaves: u64) -> Result<Vec<u8>, StateError> {
     match page {
         Some(page) => Ok(page),
-        None if leaves == 0 => Ok(EMPTY.to_vec()),
+        None if leaves == 0 => Ok(EMPTY_PAGE.to_vec()),
         None => Err(StateError(format!(
             "a state page with {leaves} keys is missing"
         ))),
     }
 }
 
-fn damaged(error: Malformed) -> StateError {
+fn corrupt_page(error: Malformed) -> StateError {
     StateError(error.to_string())
 }
 
@@ -149,18 +149,18 @@ fn damaged(error: Malformed) -> StateError {
 ///
 /// Returns [`StateError`] if the page is corrupt.
 pub fn page_leaves(page: &[u8]) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
-    match Page::read(page).map_err(damaged)? {
-        Page::Leaves(leaves, _) => Ok(leaves.into_iter().map(owned).collect()),
+    match Page::read(page).map_err(corrupt_page)? {
+        Page::Leaves(leaves, _) => Ok(leaves.into_iter().map(to_owned_leaf).collect()),
         Page::Inner(_) => Ok(Vec::new()),
     }
 }
 
-fn owned((key, value): Leaf<'_>) -> (Key, Vec<u8>) {
+fn to_owned_leaf((key, value): Leaf<'_>) -> (Key, Vec<u8>) {
     (*key, value.to_vec())
 }
 
 /// Returns the parent of two sibling nodes.
-pub(crate) fn above(left: Node, right: Node) -> Node {
+pub(crate) fn parent_node(left: Node, right: Node) -> Node {
     match (Hasher::node_kind(&left), Hasher::node_kind(&right)) {
         // A leaf without a sibling moves up.
         (NodeKind::Terminator, NodeKind::Terminator | NodeKind::Leaf) => right,
@@ -170,13 +170,13 @@ pub(crate) fn above(left: Node, right: Node) -> Node {
 }
 
 /// Returns the root over a list of subtrees whose length is a power of two.
-fn join(below: &[ChildSummary]) -> Node {
-    match below {
+fn join_children(children: &[ChildSummary]) -> Node {
+    match children {
         [] => TERMINATOR,
         [only] => only.node,
         many => {
             let (left, right) = many.split_at(many.len() / 2);
-            above(join(left), join(right))
+            parent_node(join_children(left), join_children(right))
         }
     }
 }
@@ -200,11 +200,11 @@ pub struct Updated {
 /// Returns [`StateError`] if a page is unreadable, missing or corrupt, or if a worker thread panics.
 pub fn update(pages: &dyn Pages, writes: &Writes) -> Result<Updated, StateError> {
     let changes: Vec<Change<'_>> = writes.iter().collect();
-    let mut update = Update {
+    let mut update = PageUpdater {
         pages,
         changed: BTreeMap::new(),
     };
-    let ChildSummary { node, leaves } = update.change((PageId::ROOT, 0), &changes)?;
+    let ChildSummary { node, leaves } = update.update_subtree(PageId::ROOT, 0, &changes)?;
     Ok(Updated {
         root: Digest(node),
         leaves,
@@ -215,69 +215,70 @@ pub fn update(pages: &dyn Pages, writes: &Writes) -> Result<Updated, StateError>
 type Change<'a> = (&'a Key, &'a Option<Vec<u8>>);
 
 /// The changes under one child of an inner page.
-struct Branch<'a> {
-    half: u8,
+struct BranchChanges<'a> {
+    nibble: u8,
     /// Number of leaves under the child before the update.
     leaves: u64,
     changes: &'a [Change<'a>],
 }
 
 /// An update in progress: the stored pages, and the pages changed so far.
-struct Update<'a> {
+struct PageUpdater<'a> {
     pages: &'a dyn Pages,
     changed: BTreeMap<PageId, Option<Vec<u8>>>,
 }
 
-impl Update<'_> {
+impl PageUpdater<'_> {
     /// Applies changes to the subtree of a page. They must be sorted by key, and all have the page's prefix.
-    fn change(
+    fn update_subtree(
         &mut self,
-        (id, before): (PageId, u64),
+        id: PageId,
+        leaf_count: u64,
         changes: &[Change<'_>],
     ) -> Result<ChildSummary, StateError> {
-        let page = present(self.pages.page(&id)?, before)?;
-        let mut below = match Page::read(&page).map_err(damaged)? {
+        let page = require_page(self.pages.page(&id)?, leaf_count)?;
+        let mut children = match Page::read(&page).map_err(corrupt_page)? {
             Page::Leaves(leaves, known) => {
-                return Ok(self.put(id, &merge(&leaves, changes), &known));
+                return Ok(self.write_subtree(id, &merge(&leaves, changes), &known));
             }
             Page::Inner(below) => below,
         };
 
-        let parts = changes.chunk_by(|(a, _), (b, _)| id.half(a) == id.half(b));
+        let parts = changes.chunk_by(|(a, _), (b, _)| id.next_nibble(a) == id.next_nibble(b));
         let parts = parts.filter_map(|part| {
-            let half = id.half(part.first()?.0);
-            Some(Branch {
-                half,
-                leaves: below.get(usize::from(half))?.leaves,
+            let nibble = id.next_nibble(part.first()?.0);
+            Some(BranchChanges {
+                nibble,
+                leaves: children.get(usize::from(nibble))?.leaves,
                 changes: part,
             })
         });
-        let parts: Vec<Branch<'_>> = parts.collect();
+        let parts: Vec<BranchChanges<'_>> = parts.collect();
 
         let is_large = id == PageId::ROOT && changes.len() >= PARALLEL_THRESHOLD;
         let done = if is_large {
-            self.share(id, &parts)?
+            self.update_branches_in_parallel(id, &parts)?
         } else {
-            self.change_each(id, &parts)?
+            self.update_branches(id, &parts)?
         };
-        for (half, changed) in done {
-            if let Some(place) = below.get_mut(usize::from(half)) {
+        for (nibble, changed) in done {
+            if let Some(place) = children.get_mut(usize::from(nibble)) {
                 *place = changed;
             }
         }
 
-        let leaves = below
+        let leaves = children
             .iter()
             .fold(0u64, |sum, below| sum.saturating_add(below.leaves));
-        let node = join(&below);
-        self.changed.insert(id, Some(write_inner(&below)));
+        let node = join_children(&children);
+        self.changed.insert(id, Some(write_inner(&children)));
         if leaves > COLLAPSE_THRESHOLD {
             return Ok(ChildSummary { node, leaves });
         }
 
         // Few leaves remain, so collapse the subtree into one leaf page.
         let mut all = Vec::new();
-        self.take((id, leaves), &mut all)?;
+        self.remove_subtree(id, leaves, &mut all)?;
         let all: Vec<UpdatedLeaf<'_>> = all
             .iter()
             .map(|(key, value)| UpdatedLeaf {
@@ -285,36 +286,37 @@ impl Update<'_> {
                 is_new: true,
             })
             .collect();
-        Ok(self.put(id, &all, &[]))
+        Ok(self.write_subtree(id, &all, &[]))
     }
 
-    fn change_each(
+    fn update_branches(
         &mut self,
         id: PageId,
-        parts: &[Branch<'_>],
+        parts: &[BranchChanges<'_>],
     ) -> Result<Vec<(u8, ChildSummary)>, StateError> {
-        let change = |part: &Branch<'_>| {
+        let change = |part: &BranchChanges<'_>| {
             Ok((
-                part.half,
-                self.change((id.child(part.half), part.leaves), part.changes)?,
+                part.nibble,
+                self.update_subtree(id.child(part.nibble), part.leaves, part.changes)?,
             ))
         };
         parts.iter().map(change).collect()
     }
 
     /// Updates the branches on several threads. Pages under different nibbles are independent.
-    fn share(
+    fn update_branches_in_parallel(
         &mut self,
         id: PageId,
-        parts: &[Branch<'_>],
+        parts: &[BranchChanges<'_>],
     ) -> Result<Vec<(u8, ChildSummary)>, StateError> {
         let pages = self.pages;
         let change = |parts| {
-            let mut own = Update {
+            let mut own = PageUpdater {
                 pages,
                 changed: BTreeMap::new(),
             };
-            own.change_each(id, parts).map(|below| (below, own.changed))
+            own.update_branches(id, parts)
+                .map(|below| (below, own.changed))
         };
 
         let shares = parts.chunks(parts.len().div_ceil(THREADS).max(1));
@@ -340,7 +342,7 @@ impl Update<'_> {
     }
 
     /// Writes leaves into a page without children, splitting it into as many pages as needed.
-    fn put(
+    fn write_subtree(
         &mut self,
         id: PageId,
         leaves: &[UpdatedLeaf<'_>],
@@ -348,7 +350,7 @@ impl Update<'_> {
     ) -> ChildSummary {
         let count = leaves.len() as u64;
         if leaves.len() <= MAX_LEAVES {
-            let mut nodes = Nodes::new(leaves, known, id.bits());
+            let mut nodes = NodeBuilder::new(leaves, known, id.depth_bits());
             let node = nodes.root();
             let page = write_leaves(leaves.iter().map(|present| present.leaf), &nodes.shortcuts);
             self.changed.insert(id, (count > 0).then_some(page));
@@ -358,28 +360,29 @@ impl Update<'_> {
             };
         }
 
-        let mut below = [ChildSummary::NOTHING; FANOUT];
-        for part in leaves.chunk_by(|a, b| id.half(a.leaf.0) == id.half(b.leaf.0)) {
+        let mut children = [ChildSummary::EMPTY; FANOUT];
+        for part in leaves.chunk_by(|a, b| id.next_nibble(a.leaf.0) == id.next_nibble(b.leaf.0)) {
             let Some(UpdatedLeaf { leaf: (key, _), .. }) = part.first() else {
                 continue;
             };
-            let half = id.half(key);
-            if let Some(place) = below.get_mut(usize::from(half)) {
-                *place = self.put(id.child(half), part, known);
+            let nibble = id.next_nibble(key);
+            if let Some(place) = children.get_mut(usize::from(nibble)) {
+                *place = self.write_subtree(id.child(nibble), part, known);
             }
         }
 
-        self.changed.insert(id, Some(write_inner(&below)));
+        self.changed.insert(id, Some(write_inner(&children)));
         ChildSummary {
-            node: join(&below),
+            node: join_children(&children),
             leaves: count,
         }
     }
 
     /// Deletes a page and its descendants, and appends their leaves to `all` in key order.
-    fn take(
+    fn remove_subtree(
         &mut self,
-        (id, leaves): (PageId, u64),
+        id: PageId,
+        leaves: u64,
         all: &mut Vec<(Key, Vec<u8>)>,
     ) -> Result<(), StateError> {
         let page = match self.changed.insert(id, None) {
@@ -387,14 +390,14 @@ impl Update<'_> {
             None => self.pages.page(&id)?,
         };
 
-        match Page::read(&present(page, leaves)?).map_err(damaged)? {
-            Page::Leaves(leaves, _) => all.extend(leaves.into_iter().map(owned)),
+        match Page::read(&require_page(page, leaves)?).map_err(corrupt_page)? {
+            Page::Leaves(leaves, _) => all.extend(leaves.into_iter().map(to_owned_leaf)),
             Page::Inner(below) => {
-                for (half, below) in (0..)
+                for (nibble, below) in (0..)
                     .zip(below.iter())
                     .filter(|(_, below)| below.leaves > 0)
                 {
-                    self.take((id.child(half), below.leaves), all)?;
+                    self.remove_subtree(id.child(nibble), below.leaves, all)?;
                 }
             }
         }

@@ -4,9 +4,9 @@
 use wmall_rbft::Digest;
 
 use crate::keys::Key;
-use crate::pages::above;
+use crate::pages::parent_node;
 use crate::range::KeyRange;
-use crate::trie::{KEY_BITS, subtree};
+use crate::trie::{KEY_BITS, subtree_root};
 
 /// Target number of leaves per part if keys are spread evenly: about 16 MiB.
 const PART_LEAVES: u64 = 1 << 17;
@@ -29,7 +29,7 @@ pub fn part_of(key: &Key, bits: u8) -> usize {
 
 /// Returns the root over the leaves of one part, which must be sorted by key.
 pub fn part_root<'a>(bits: u8, leaves: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>) -> Digest {
-    Digest(subtree(usize::from(bits), leaves))
+    Digest(subtree_root(usize::from(bits), leaves))
 }
 
 /// Computes the state root from the roots of all parts. Their number must be a power of two.
@@ -39,7 +39,7 @@ pub fn join_parts(roots: &[Digest]) -> Digest {
         [only] => *only,
         many => {
             let (left, right) = many.split_at(many.len() / 2);
-            Digest(above(join_parts(left).0, join_parts(right).0))
+            Digest(parent_node(join_parts(left).0, join_parts(right).0))
         }
     }
 }
@@ -49,7 +49,7 @@ pub fn range_root<'a>(
     range: &KeyRange,
     leaves: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>,
 ) -> Digest {
-    Digest(subtree(usize::from(range.depth), leaves))
+    Digest(subtree_root(usize::from(range.depth), leaves))
 }
 
 /// Computes the state root from the roots of consecutive ranges.
@@ -74,7 +74,7 @@ pub fn join_ranges(ranges: impl IntoIterator<Item = (KeyRange, Digest)>) -> Opti
         let mut depth = range.depth;
         while let Some((_, left)) = open.pop_if(|(other, _)| *other == depth) {
             depth = depth.checked_sub(1)?;
-            root = Digest(above(left.0, root.0));
+            root = Digest(parent_node(left.0, root.0));
         }
         open.push((depth, root));
     }
@@ -92,13 +92,13 @@ mod tests {
     use crate::trie::state_root;
 
     #[test]
-    fn a_state_is_cut_by_its_size() {
+    fn part_count_grows_with_state_size() {
         let sizes = [0, 1, 1 << 17, (1 << 17) + 1, 1_000_000, 10_000_000];
         assert_eq!(sizes.map(part_bits), [0, 0, 0, 1, 3, 7]);
     }
 
     #[test]
-    fn the_root_follows_from_the_parts() {
+    fn part_roots_join_to_state_root() {
         for count in [0u32, 1, 2, 3, 9, 500] {
             let key = |n: u32| blake3::derive_key("parts", &n.to_le_bytes());
             let state: BTreeMap<Key, Vec<u8>> =

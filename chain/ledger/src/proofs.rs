@@ -26,66 +26,67 @@ pub(crate) fn weight_of((runtime, protocol): (&dyn Runtime, u16), body: &Body) -
 }
 
 /// The proofs of the block that is being executed.
-pub(crate) struct Proofs {
+pub(crate) struct BlockProofs {
     /// `None` in a simulation, which assumes that a proof is valid.
     results: Option<BTreeMap<TransactionId, bool>>,
-    admitted: u32,
+    admitted_weight: u32,
 }
 
-impl Proofs {
-    pub(crate) fn assumed() -> Self {
+impl BlockProofs {
+    pub(crate) fn assume_valid() -> Self {
         Self {
             results: None,
-            admitted: 0,
+            admitted_weight: 0,
         }
     }
 
     /// Verifies the block's first proofs as a batch, up to `BLOCK_PROOF_WEIGHT`.
-    pub(crate) fn verified(
+    pub(crate) fn verify_batch(
         rules: (&dyn Runtime, u16),
-        all: &[Transaction],
+        transactions: &[Transaction],
         verify: VerifyProofs<'_>,
     ) -> Self {
-        let mut first = Vec::new();
+        let mut batch = Vec::new();
         let mut total = 0u32;
-        for Transaction { unsigned, .. } in all {
+        for Transaction { unsigned, .. } in transactions {
             let weight = weight_of(rules, &unsigned.body);
             total = total.saturating_add(weight);
             if total > BLOCK_PROOF_WEIGHT {
                 break;
             }
-            first.extend((weight > 0).then_some(unsigned));
+            batch.extend((weight > 0).then_some(unsigned));
         }
 
-        let results = if first.is_empty() {
+        let results = if batch.is_empty() {
             Vec::new()
         } else {
-            verify(&first)
+            verify(&batch)
         };
         Self {
             results: Some(
-                first
+                batch
                     .iter()
                     .map(|unsigned| unsigned.id())
                     .zip(results)
                     .collect(),
             ),
-            admitted: 0,
+            admitted_weight: 0,
         }
     }
 
     pub(crate) fn has_room(&self, weight: u32) -> bool {
-        self.admitted.saturating_add(weight) <= BLOCK_PROOF_WEIGHT
+        self.admitted_weight.saturating_add(weight) <= BLOCK_PROOF_WEIGHT
     }
 
     /// Adds a proof's weight to the block's total, and returns whether the proof is valid.
     pub(crate) fn admit(
         &mut self,
         runtime: &dyn Runtime,
-        (unsigned, id): (&Unsigned, &TransactionId),
+        unsigned: &Unsigned,
+        id: &TransactionId,
         weight: u32,
     ) -> bool {
-        self.admitted = self.admitted.saturating_add(weight);
+        self.admitted_weight = self.admitted_weight.saturating_add(weight);
         let alone = || runtime.verify_proofs(&[unsigned]) == [true];
         self.results
             .as_ref()

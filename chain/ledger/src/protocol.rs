@@ -24,9 +24,10 @@ pub fn has_extra_checkpoint(protocol: u16, transactions: usize, since_parent_ms:
 pub(crate) const PROTOCOL: Table<(), u16> = Table::new(0, "protocol");
 pub(crate) const NEXT_PROTOCOL: Table<(), u16> = Table::new(0, "next-protocol");
 /// The module parameters that have been set, by name.
-pub(crate) const VALUES: Table<(), Values> = Table::new(0, "module-parameters");
+pub(crate) const MODULE_PARAMETERS: Table<(), ParameterValues> = Table::new(0, "module-parameters");
 /// The changes that take effect with the next epoch.
-pub(crate) const NEXT_VALUES: Table<(), Values> = Table::new(0, "next-module-parameters");
+pub(crate) const NEXT_MODULE_PARAMETERS: Table<(), ParameterValues> =
+    Table::new(0, "next-module-parameters");
 /// The accounts that may grow the state of a restricted chain for free, and sponsor others.
 pub const PERMITS: Table<AccountId, ()> = Table::new(0, "permits");
 
@@ -34,7 +35,7 @@ pub const PERMITS: Table<AccountId, ()> = Table::new(0, "permits");
 pub(crate) const UPGRADED_FROM: Table<(), u16> = Table::new(0, "upgraded-from");
 /// The ids of the chains that this one succeeds, oldest first. Only successors of protocol 4 or later add to it.
 pub const PREDECESSORS: Table<(), Vec<[u8; 32]>> = Table::new(0, "predecessors");
-pub(crate) type Values = BTreeMap<String, u64>;
+pub(crate) type ParameterValues = BTreeMap<String, u64>;
 
 /// A number that a module declares, and that the genesis and the council can set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,9 +83,9 @@ impl ModuleParameter {
         ))
     }
 
-    pub(crate) fn of(&self, state: &Overlay<'_>) -> u64 {
+    pub(crate) fn current_value(&self, state: &Overlay<'_>) -> u64 {
         state
-            .get(&VALUES, &())
+            .get(&MODULE_PARAMETERS, &())
             .and_then(|values| values.get(self.name).copied())
             .unwrap_or(self.default)
     }
@@ -97,7 +98,7 @@ pub(crate) fn version(state: &Overlay<'_>) -> u16 {
 /// Merges `changes` into the values in `table`.
 pub(crate) fn merge(
     state: &mut Overlay<'_>,
-    table: &Table<(), Values>,
+    table: &Table<(), ParameterValues>,
     changes: impl IntoIterator<Item = (String, u64)>,
 ) {
     let mut values = state.get(table, &()).unwrap_or_default();
@@ -115,21 +116,21 @@ pub(crate) fn begin_epoch(state: &mut Overlay<'_>) {
         state.remove(NEXT_PROTOCOL.key(&()));
     }
 
-    if let Some(next) = state.get(&NEXT_VALUES, &()) {
-        merge(state, &VALUES, next);
-        state.remove(NEXT_VALUES.key(&()));
+    if let Some(next) = state.get(&NEXT_MODULE_PARAMETERS, &()) {
+        merge(state, &MODULE_PARAMETERS, next);
+        state.remove(NEXT_MODULE_PARAMETERS.key(&()));
     }
 }
 
 /// The rules that hold for a whole block.
 #[derive(Clone, Copy)]
-pub(crate) struct Rules {
+pub(crate) struct BlockRules {
     pub(crate) protocol: u16,
     pub(crate) fees: FeeRule,
     pub(crate) is_restricted: bool,
 }
 
-impl Rules {
+impl BlockRules {
     /// Reads the rules. Fails if they belong to a later release, because executing a block would then diverge.
     pub(crate) fn of(state: &Overlay<'_>) -> Result<Self, StateError> {
         let protocol = version(state);
@@ -143,7 +144,7 @@ impl Rules {
         Ok(Self {
             protocol,
             fees: Parameters::of(state).fees,
-            is_restricted: RESTRICTED.of(state) != 0,
+            is_restricted: RESTRICTED.current_value(state) != 0,
         })
     }
 

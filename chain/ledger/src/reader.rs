@@ -14,7 +14,7 @@ use crate::history::Frontier;
 use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::parameters::Parameters;
-use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES};
+use crate::protocol::{self, ModuleParameter, NEXT_MODULE_PARAMETERS, NEXT_PROTOCOL};
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, WithWrites, Writes};
 use crate::table::{Position, Table, TableKey};
@@ -37,7 +37,7 @@ impl<'a> InEpoch<'a> {
     pub fn new(below: &'a dyn State, epoch: Epoch) -> Result<Self, StateError> {
         let mut state = Overlay::new(below);
         enter_epoch(&mut state, epoch);
-        state.keep();
+        state.commit();
         Ok(Self {
             below,
             changes: state.finish()?,
@@ -64,14 +64,14 @@ impl State for InEpoch<'_> {
 pub struct Reader<'a>(pub &'a dyn State);
 
 impl Reader<'_> {
-    fn with<T>(&self, read: impl FnOnce(&Overlay<'_>) -> T) -> Result<T, StateError> {
+    fn with_overlay<T>(&self, read: impl FnOnce(&Overlay<'_>) -> T) -> Result<T, StateError> {
         let state = Overlay::new(self.0);
         let value = read(&state);
         state.finish().map(|_| value)
     }
 
     fn read<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, StateError> {
-        self.with(|state| state.read(key))
+        self.with_overlay(|state| state.read(key))
     }
 
     /// Returns an entry of a table.
@@ -98,7 +98,7 @@ impl Reader<'_> {
         range: RangeInclusive<u128>,
         max: usize,
     ) -> Result<Vec<(Position, V)>, StateError> {
-        self.with(|state| state.scan(table, range, max))
+        self.with_overlay(|state| state.scan(table, range, max))
     }
 
     /// Returns the protocol version in force, and the next epoch's version if it differs.
@@ -107,7 +107,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if an entry is unreadable or corrupt.
     pub fn protocol(&self) -> Result<(u16, Option<u16>), StateError> {
-        self.with(|state| (protocol::version(state), state.get(&NEXT_PROTOCOL, &())))
+        self.with_overlay(|state| (protocol::version(state), state.get(&NEXT_PROTOCOL, &())))
     }
 
     /// Returns the value of a module parameter, and its value in the next epoch if the council has set one.
@@ -120,9 +120,9 @@ impl Reader<'_> {
         parameter: &ModuleParameter,
     ) -> Result<(u64, Option<u64>), StateError> {
         let next = self
-            .get(&NEXT_VALUES, &())?
+            .get(&NEXT_MODULE_PARAMETERS, &())?
             .and_then(|next| next.get(parameter.name).copied());
-        self.with(|state| (parameter.of(state), next))
+        self.with_overlay(|state| (parameter.current_value(state), next))
     }
 
     /// Returns the number of assets. Their ids count up from 0.
@@ -176,7 +176,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn seats(&self) -> Result<Seats, StateError> {
-        self.with(Seats::of)
+        self.with_overlay(Seats::of)
     }
 
     /// Returns the validators and parameters that apply to the next block if it is in `epoch`. The stored
@@ -197,7 +197,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn wake_at(&self) -> Result<Option<Time>, StateError> {
-        self.with(due::next)
+        self.with_overlay(due::next)
     }
 
     /// Returns the pending validator set change, in the form that consensus takes.
@@ -206,7 +206,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt, or holds an invalid validator set.
     pub fn change(&self) -> Result<Option<SetChange>, StateError> {
-        self.seats()?.change()
+        self.seats()?.pending_change()
     }
 
     /// Returns a validator's network address as `HOST:PORT`, if one is recorded.
@@ -242,7 +242,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the state cannot be read.
     pub fn allowance(&self, account: &AccountId) -> Result<u64, StateError> {
-        self.with(|state| {
+        self.with_overlay(|state| {
             crate::allowance::Allowance::of(state, account)
                 .unwrap_or_default()
                 .left
@@ -257,13 +257,13 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if an entry is unreadable or corrupt.
     pub fn accrued(&self, account: &AccountId, at: Time) -> Result<u64, StateError> {
-        self.with(|state| {
+        self.with_overlay(|state| {
             let earning = state
                 .get(&STREAM, &())
                 .filter(|stream| !stream.is_idle(state, account));
             earning.map_or(0, |mut stream| {
                 stream.advance(at);
-                stream.share(state, account).take()
+                stream.share(state, account).take_whole_units()
             })
         })
     }
@@ -276,6 +276,6 @@ impl Reader<'_> {
     /// Returns [`StateError`] if an entry is unreadable or corrupt.
     #[doc(hidden)]
     pub fn scheduled(&self, max: usize) -> Result<Vec<due::ScheduledAction>, StateError> {
-        self.with(|state| due::list(state, max))
+        self.with_overlay(|state| due::list(state, max))
     }
 }

@@ -81,14 +81,14 @@ impl Seats {
             this.keys = next.keys;
         }
 
-        if let Some(forgotten) = this
+        if let Some(expired_key) = this
             .epoch
             .0
             .checked_sub(REMEMBERED)
             .map(|old| keys::former_seats(Epoch(old)))
         {
-            let former: Vec<PublicKey> = state.read(&forgotten).unwrap_or_default();
-            state.remove(forgotten);
+            let former: Vec<PublicKey> = state.read(&expired_key).unwrap_or_default();
+            state.remove(expired_key);
             let gone = former.iter().filter(|key| !this.keys.contains(key));
             gone.for_each(|key| state.remove(keys::address(key)));
         }
@@ -104,7 +104,7 @@ impl Seats {
     }
 
     /// Returns the validator set of the current epoch, or of a past one that is still kept.
-    pub(crate) fn set(&self, state: &Overlay<'_>, epoch: Epoch) -> Option<ValidatorSet> {
+    pub(crate) fn validator_set(&self, state: &Overlay<'_>, epoch: Epoch) -> Option<ValidatorSet> {
         let keys = match epoch == self.epoch {
             true => self.keys.clone(),
             false => state.read(&keys::former_seats(epoch))?,
@@ -113,7 +113,7 @@ impl Seats {
     }
 
     /// Records a pending change, unless there already is one or the set is invalid.
-    pub(crate) fn ask(&mut self, next: NextSeats) -> Result<(), SeatsError> {
+    pub(crate) fn request_change(&mut self, next: NextSeats) -> Result<(), SeatsError> {
         if self.next.is_some() {
             return Err(SeatsError::Due);
         }
@@ -138,7 +138,7 @@ impl Seats {
     }
 
     /// Returns the pending change in the form that consensus takes.
-    pub(crate) fn change(&self) -> Result<Option<SetChange>, StateError> {
+    pub(crate) fn pending_change(&self) -> Result<Option<SetChange>, StateError> {
         let Some(NextSeats {
             asked,
             keys,

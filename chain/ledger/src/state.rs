@@ -140,8 +140,8 @@ pub struct Overlay<'a> {
     block: Writes,
     transaction: Writes,
     /// Cache of reads from the underlying state, since a transaction reads the same few keys repeatedly.
-    seen: RefCell<HashMap<Key, Option<Vec<u8>>>>,
-    failed: OnceCell<StateError>,
+    read_cache: RefCell<HashMap<Key, Option<Vec<u8>>>>,
+    first_error: OnceCell<StateError>,
 }
 
 impl<'a> Overlay<'a> {
@@ -153,8 +153,8 @@ impl<'a> Overlay<'a> {
             below,
             block,
             transaction,
-            seen: RefCell::default(),
-            failed: OnceCell::new(),
+            read_cache: RefCell::default(),
+            first_error: OnceCell::new(),
         }
     }
 
@@ -165,7 +165,7 @@ impl<'a> Overlay<'a> {
             Some(changed) => changed.clone(),
             None => self.read_below(key),
         };
-        let unreadable = |error: Malformed| self.fail(StateError(error.to_string()));
+        let unreadable = |error: Malformed| self.record_error(StateError(error.to_string()));
         bytes.and_then(|bytes| decode(&bytes).map_err(unreadable).ok())
     }
 
@@ -204,15 +204,17 @@ impl<'a> Overlay<'a> {
         while let Some(first) = next.take().filter(|_| found.len() < max) {
             let wanted = max.saturating_sub(found.len());
             let page = state.entries(table.key(&Position(first))..=last, wanted);
-            let page = page.map_err(|error| self.fail(error)).unwrap_or_default();
+            let page = page
+                .map_err(|error| self.record_error(error))
+                .unwrap_or_default();
 
             for (key, value) in &page {
                 let position = key.last_chunk().copied().map_or(0, u128::from_be_bytes);
                 next = position.checked_add(1).filter(|_| page.len() == wanted);
                 // Under protocol 1, a transfer could put a holding into the range of a future table.
                 if Holding::stored_at(key, value).is_none() {
-                    let value =
-                        decode(value).map_err(|error| self.fail(StateError(error.to_string())));
+                    let value = decode(value)
+                        .map_err(|error| self.record_error(StateError(error.to_string())));
                     found.extend(value.map(|value| (Position(position), value)));
                 }
             }
@@ -222,25 +224,25 @@ impl<'a> Overlay<'a> {
 
     /// Reads a value from the underlying state, ignoring buffered changes.
     fn read_below(&self, key: &Key) -> Option<Vec<u8>> {
-        if let Some(value) = self.seen.borrow().get(key) {
+        if let Some(value) = self.read_cache.borrow().get(key) {
             return value.clone();
         }
 
         match self.below.get(key) {
             Ok(value) => {
-                self.seen.borrow_mut().insert(*key, value.clone());
+                self.read_cache.borrow_mut().insert(*key, value.clone());
                 value
             }
             Err(error) => {
-                self.fail(error);
+                self.record_error(error);
                 None
             }
         }
     }
 
-    fn fail(&self, error: StateError) {
+    fn record_error(&self, error: StateError) {
         // Only the first error is kept.
-        let _ = self.failed.set(error);
+        let _ = self.first_error.set(error);
     }
 
     /// Sets the value at `key` in the current transaction.
@@ -278,7 +280,7 @@ impl<'a> Overlay<'a> {
         let any = || {
             WithWrites(self.below, &self.block)
                 .entries(first..=last, 1)
-                .map_err(|error| self.fail(error))
+                .map_err(|error| self.record_error(error))
         };
         self.had_key(&keys::account(id)) || any().is_ok_and(|found| !found.is_empty())
     }
@@ -301,7 +303,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// Merges the current transaction's changes into the block's.
-    pub(crate) fn keep(&mut self) {
+    pub(crate) fn commit(&mut self) {
         // Insert one by one: `BTreeMap::append` takes time proportional to the size of both maps.
         self.block.extend(std::mem::take(&mut self.transaction));
     }
@@ -315,7 +317,7 @@ impl<'a> Overlay<'a> {
     pub(crate) fn finish(mut self) -> Result<Writes, StateError> {
         let mut block = std::mem::take(&mut self.block);
         block.retain(|key, value| self.read_below(key) != *value);
-        self.failed.into_inner().map_or(Ok(block), Err)
+        self.first_error.into_inner().map_or(Ok(block), Err)
     }
 }
 
@@ -331,7 +333,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_scan_sees_all_layers_in_order(
+        fn scan_sees_all_layers_in_order(
             stored in btree_map(0u128..40, any::<u8>(), 0..30),
             layers in [btree_map(0u128..40, any::<Option<u8>>(), 0..30), btree_map(0u128..40, any::<Option<u8>>(), 0..30)],
             (first, last, max) in (0u128..40, 0u128..40, 0usize..12),
@@ -343,7 +345,7 @@ mod tests {
             let mut state = Overlay::new(&below);
             let mut model = stored;
             for layer in layers {
-                state.keep();
+                state.commit();
                 for (at, value) in layer {
                     match value {
                         Some(value) => state.put(&TABLE, &Position(at), &value),

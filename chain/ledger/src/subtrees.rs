@@ -3,7 +3,7 @@
 
 use wmall_rbft::Digest;
 
-use crate::history::{Frontier, inner, leaf};
+use crate::history::{Frontier, hash_inner, leaf};
 use crate::state::StateError;
 
 /// Identifies a complete subtree as `(level, index)`: subtree number `index` among those that cover
@@ -40,7 +40,7 @@ pub fn grow(
         let left = subtrees.subtree((level, index & !1))?;
         level = level.saturating_add(1);
         index >>= 1;
-        root = inner(&left, &root);
+        root = hash_inner(&left, &root);
         full.push(((level, index), root));
     }
     Ok(full)
@@ -67,7 +67,7 @@ impl TreeBuilder {
         {
             level = level.saturating_add(1);
             index >>= 1;
-            root = inner(&left, &root);
+            root = hash_inner(&left, &root);
             full((level, index), root);
         }
 
@@ -86,7 +86,7 @@ pub fn frontier_at(subtrees: &dyn Subtrees, count: u64) -> Result<Frontier, Stat
 }
 
 /// Returns the largest power of two less than `count`, which must be at least 2.
-fn split(count: u64) -> u64 {
+fn split_point(count: u64) -> u64 {
     count.div_ceil(2).next_power_of_two()
 }
 
@@ -97,10 +97,10 @@ fn root_of(subtrees: &dyn Subtrees, first: u64, count: u64) -> Result<Digest, St
         return subtrees.subtree((level as u8, first >> level));
     }
 
-    let at = split(count);
+    let at = split_point(count);
     let left = root_of(subtrees, first, at)?;
     let right = root_of(subtrees, first.saturating_add(at), count.saturating_sub(at))?;
-    Ok(inner(&left, &right))
+    Ok(hash_inner(&left, &right))
 }
 
 /// Returns the inclusion proof of entry `index` in the tree over the first `count` hashes, from the leaf up
@@ -125,7 +125,7 @@ pub fn prove_block(
     let mut count = count;
     let mut path = Vec::new();
     while count > 1 {
-        let at = split(count);
+        let at = split_point(count);
         let middle = first.saturating_add(at);
         if index < middle {
             path.push(root_of(subtrees, middle, count.saturating_sub(at))?);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn subtrees_prove_as_the_whole_list_does() {
+    fn subtree_proofs_match_full_list_proofs() {
         let hashes: Vec<Digest> = (0..77u8).map(|i| Digest([i; 32])).collect();
         let mut subtrees = BTreeMap::new();
         let mut builder = TreeBuilder::default();

@@ -30,7 +30,7 @@ pub(crate) fn unbalanced_assets(
         }
     }
 
-    let mut alone = Vec::new();
+    let mut unbalanced = Vec::new();
     for (asset, change) in changes {
         let key = keys::asset(asset);
         let supply = |value: Option<Vec<u8>>| {
@@ -43,8 +43,8 @@ pub(crate) fn unbalanced_assets(
             .get(&key)
             .map_or(before, |value| supply(value.clone()));
         if now.saturating_sub(before) != change {
-            alone.push(asset);
+            unbalanced.push(asset);
         }
     }
-    Ok(alone)
+    Ok(unbalanced)
 }

@@ -5,7 +5,7 @@ use bincode::{Decode, Encode};
 use wmall_rbft::{ChainId, Checker, PublicKey, Signature};
 
 use crate::account::{MAX_KEYS, MAX_LANES};
-use crate::codec::{Malformed, decode, encode, length};
+use crate::codec::{Malformed, decode, encode, encoded_len};
 use crate::ids::{AccountId, TransactionId};
 
 /// Maximum size of an encoded transaction in bytes.
@@ -139,7 +139,7 @@ impl Transaction {
     pub fn read(bytes: &[u8]) -> Result<(Self, TransactionId), Malformed> {
         let this: Self = decode(bytes)?;
         // The signatures are encoded last, so the signed part is a prefix.
-        let signed = bytes.len().saturating_sub(length(&this.signatures));
+        let signed = bytes.len().saturating_sub(encoded_len(&this.signatures));
         let id = id_of(bytes.get(..signed).unwrap_or(bytes));
         Ok((this, id))
     }
@@ -183,20 +183,20 @@ impl Transaction {
             return Err(Rejected::Lane(lane));
         }
 
-        let rising = this
+        let is_ascending = this
             .signatures
             .windows(2)
             .all(|pair| matches!(pair, [a, b] if a.key < b.key));
         let count = this.signatures.len();
         if !(1..=2 * MAX_KEYS).contains(&count)
             || count != usize::from(this.unsigned.signatures)
-            || !rising
+            || !is_ascending
         {
             return Err(Rejected::Signers);
         }
 
-        let good = |signed: &Signed| checker.check(&signed.key, &id.0, &signed.signature);
-        match this.signatures.iter().position(|signed| !good(signed)) {
+        let is_valid = |signed: &Signed| checker.check(&signed.key, &id.0, &signed.signature);
+        match this.signatures.iter().position(|signed| !is_valid(signed)) {
             Some(bad) => Err(Rejected::Signature(bad)),
             None => Ok((this, id)),
         }

@@ -42,11 +42,11 @@ fn leaf_of((key, value): (&Key, &Vec<u8>)) -> (Key, [u8; 32]) {
 /// Returns the state root over all keys and values, which must be sorted by key. The root of an empty state
 /// is 32 zero bytes.
 pub fn state_root<'a>(pairs: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>) -> Digest {
-    Digest(subtree(0, pairs))
+    Digest(subtree_root(0, pairs))
 }
 
 /// Returns the root of the subtree over leaves whose keys share their first `depth` bits.
-pub(crate) fn subtree<'a>(
+pub(crate) fn subtree_root<'a>(
     depth: usize,
     pairs: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>,
 ) -> Node {
@@ -100,10 +100,10 @@ pub struct BadProof;
 /// Proves all entries of an account, or that it has none. `state` must be sorted by key.
 pub fn prove(state: &[(Key, Vec<u8>)], account: &AccountId) -> AccountProof {
     let (first, last) = keys::range_of(account);
-    let foreign =
+    let has_other_accounts =
         |leaves: &[(Key, Vec<u8>)]| leaves.iter().any(|(key, _)| !(first..=last).contains(key));
     let (beside, leaves) = descend(state, &first, 0..ACCOUNT_BITS, |left| {
-        left.len() > 1 && foreign(left)
+        left.len() > 1 && has_other_accounts(left)
     });
     AccountProof {
         beside,
@@ -128,35 +128,36 @@ pub(crate) fn descend<'a>(
     bits: Range<usize>,
     goes_on: impl Fn(&[(Key, Vec<u8>)]) -> bool,
 ) -> (Vec<Node>, &'a [(Key, Vec<u8>)]) {
-    let mut left = state;
-    let mut beside = Vec::new();
+    let mut remaining = state;
+    let mut siblings = Vec::new();
     for depth in bits {
-        if !goes_on(left) {
+        if !goes_on(remaining) {
             break;
         }
 
-        let (zeros, ones) = left.split_at(left.partition_point(|(key, _)| !bit(key, depth)));
+        let (zeros, ones) =
+            remaining.split_at(remaining.partition_point(|(key, _)| !bit(key, depth)));
         let (own, other) = if bit(towards, depth) {
             (ones, zeros)
         } else {
             (zeros, ones)
         };
-        beside.push(subtree(
+        siblings.push(subtree_root(
             depth.saturating_add(1),
             other.iter().map(|(key, value)| (key, value)),
         ));
-        left = own;
+        remaining = own;
     }
-    (beside, left)
+    (siblings, remaining)
 }
 
 /// Computes the root from the node at the end of the path to a key, and the siblings along that path.
-fn ascend(mut node: Node, towards: &Key, beside: &[Node]) -> Node {
-    for (at, beside) in beside.iter().enumerate().rev() {
+fn ascend(mut node: Node, towards: &Key, siblings: &[Node]) -> Node {
+    for (at, sibling) in siblings.iter().enumerate().rev() {
         let (left, right) = if bit(towards, at) {
-            (*beside, node)
+            (*sibling, node)
         } else {
-            (node, *beside)
+            (node, *sibling)
         };
         node = Hasher::hash_internal(&InternalData { left, right });
     }
@@ -176,10 +177,10 @@ impl KeyProof {
     pub fn verify(&self, root: &Digest, key: &Key) -> Result<Option<&[u8]>, BadProof> {
         let depth = self.beside.len();
         let leaf = self.leaf.as_ref();
-        let in_place =
+        let is_on_path =
             leaf.is_none_or(|(found, _)| (0..depth).all(|at| bit(found, at) == bit(key, at)));
-        let node = subtree(depth, leaf.map(|(key, value)| (key, value)));
-        if depth > KEY_BITS || !in_place || ascend(node, key, &self.beside) != root.0 {
+        let node = subtree_root(depth, leaf.map(|(key, value)| (key, value)));
+        if depth > KEY_BITS || !is_on_path || ascend(node, key, &self.beside) != root.0 {
             return Err(BadProof);
         }
 
@@ -235,15 +236,15 @@ impl AccountProof {
         }
 
         let range = KeyRange::around(&from, depth as u16);
-        let rising = self
+        let is_ascending = self
             .leaves
             .windows(2)
             .all(|pair| matches!(pair, [a, b] if a.0 < b.0));
-        if !rising || !self.leaves.iter().all(|(key, _)| range.contains(key)) {
+        if !is_ascending || !self.leaves.iter().all(|(key, _)| range.contains(key)) {
             return Err(BadProof);
         }
 
-        let node = subtree(depth, self.leaves.iter().map(|(key, value)| (key, value)));
+        let node = subtree_root(depth, self.leaves.iter().map(|(key, value)| (key, value)));
         if ascend(node, &from, &self.beside) != root.0 {
             return Err(BadProof);
         }

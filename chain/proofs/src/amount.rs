@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn forged_proofs_fail_alone_and_do_not_affect_their_batch() {
+    fn forged_proofs_do_not_affect_their_batch() {
         let good = [
             claim(1, &[0]),
             claim(2, &[u64::MAX, 5]),

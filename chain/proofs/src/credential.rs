@@ -16,18 +16,18 @@ use crate::{Binding, ProofError};
 /// Maximum number of signed messages.
 pub const MAX_MESSAGES: usize = 16;
 /// Length of a holder's commitment with its proof.
-pub const REQUEST_BYTES: usize = POINT + 3 * SCALAR;
+pub const REQUEST_BYTES: usize = POINT_BYTES + 3 * SCALAR_BYTES;
 /// Length of a signature.
-pub const SIGNATURE_BYTES: usize = POINT + SCALAR;
+pub const SIGNATURE_BYTES: usize = POINT_BYTES + SCALAR_BYTES;
 /// Length of a pseudonym.
-pub const PSEUDONYM_BYTES: usize = POINT;
-const POINT: usize = 48;
-const SCALAR: usize = 32;
+pub const PSEUDONYM_BYTES: usize = POINT_BYTES;
+const POINT_BYTES: usize = 48;
+const SCALAR_BYTES: usize = 32;
 
 /// Whether `bytes` start with `count` points of G1, none of them the identity. The library accepts the identity, with
 /// which anyone could forge a proof.
 fn starts_with_points(bytes: &[u8], count: usize) -> bool {
-    let is_valid = |point: &[u8; POINT]| {
+    let is_valid = |point: &[u8; POINT_BYTES]| {
         G1Affine::from_compressed(point)
             .into_option()
             .is_some_and(|point| !bool::from(point.is_identity()))
@@ -52,7 +52,7 @@ pub fn is_issuer_key(bytes: &[u8]) -> bool {
 /// Returns zero as the issuer's contribution to the holder's secret, so that a pseudonym stays the
 /// same from one credential to the next.
 fn no_entropy() -> Result<PseudonymSecret, ProofError> {
-    PseudonymSecret::from_bytes(&[0; SCALAR]).map_err(ProofError::of)
+    PseudonymSecret::from_bytes(&[0; SCALAR_BYTES]).map_err(ProofError::of)
 }
 
 /// An issuer's secret key.
@@ -111,7 +111,7 @@ impl IssuerKey {
 }
 
 /// A holder's secret, and the factor that blinds it in the request.
-pub type HolderSecret = [u8; 2 * SCALAR];
+pub type HolderSecret = [u8; 2 * SCALAR_BYTES];
 
 /// Generates a holder's secret, and the request that commits to it.
 ///
@@ -147,7 +147,7 @@ pub struct Credential {
 /// Returns the length of a proof that hides `hidden` of the signed messages.
 pub fn proof_length(hidden: usize) -> usize {
     // Four scalars are fixed, and two more hide the holder's secret and its blinding factor.
-    3 * POINT + (hidden.min(MAX_MESSAGES) + 6) * SCALAR
+    3 * POINT_BYTES + (hidden.min(MAX_MESSAGES) + 6) * SCALAR_BYTES
 }
 
 impl Credential {
@@ -246,7 +246,7 @@ impl Showing {
         let check = || {
             let fits =
                 count <= MAX_MESSAGES && self.proof.len() == proof_length(count - indexes.len());
-            (fits && self.pseudonym.len() == POINT).then_some(())?;
+            (fits && self.pseudonym.len() == POINT_BYTES).then_some(())?;
             (starts_with_points(&self.proof, 3) && starts_with_points(&self.pseudonym, 1))
                 .then_some(())?;
 

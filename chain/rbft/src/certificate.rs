@@ -53,9 +53,9 @@ impl Certificate {
     /// lowest indexes, so that the same votes always give the same certificate.
     pub fn gather(wanted: usize, size: usize, vote: Vote, votes: &[SignedVote]) -> Option<Self> {
         let mut cast: Vec<Option<&Signature>> = vec![None; size];
-        for own in votes.iter().filter(|v| v.vote == vote) {
-            if let Some(place) = cast.get_mut(usize::from(own.seat.0)) {
-                place.get_or_insert(&own.signature);
+        for signed in votes.iter().filter(|v| v.vote == vote) {
+            if let Some(place) = cast.get_mut(usize::from(signed.seat.0)) {
+                place.get_or_insert(&signed.signature);
             }
         }
 
@@ -116,10 +116,10 @@ impl Certificate {
 
         let bytes = self.vote.signing_bytes(chain);
         for (seat, signature) in self.seats().zip(&self.signatures) {
-            let good = set
+            let is_valid = set
                 .key(seat)
                 .is_some_and(|key| checker.check(key, &bytes, signature));
-            if !good {
+            if !is_valid {
                 return Err(BadCertificate::Signature(seat));
             }
         }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_makes_one_certificate_and_fewer_make_none() {
+    fn certificate_needs_quorum_of_distinct_votes() {
         for (size, quorum) in [(4u16, 3usize), (5, 4), (7, 5), (21, 14)] {
             let set = set(size);
             let all: Vec<u16> = (0..size).rev().collect();
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_tampered_with_proves_nothing() {
+    fn tampered_certificate_is_rejected() {
         let set = set(7);
         let cast = votes(VoteKind::Checkpoint, &[0, 1, 3, 4, 6]);
         let good = Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Checkpoint), &cast)
@@ -245,7 +245,7 @@ mod tests {
     proptest! {
         /// An arbitrary bitmap and signature count are rejected without a panic.
         #[test]
-        fn any_bitmap_and_any_number_of_signatures_are_judged(
+        fn arbitrary_certificate_is_rejected(
             signers in proptest::collection::vec(any::<u8>(), 0..200),
             count in 0usize..300,
         ) {

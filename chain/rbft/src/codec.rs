@@ -86,13 +86,13 @@ mod tests {
 
     /// The encoding must not change: peers that run other versions have to read it.
     #[test]
-    fn the_layout_is_pinned() {
-        let asked = Message::FetchPqc {
+    fn wire_layout_is_stable() {
+        let request = Message::FetchPqc {
             from: Sequence(3),
             to: Sequence(258),
         };
         assert_eq!(
-            asked.encode(),
+            request.encode(),
             [14, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0]
         );
 
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_that_are_not_there_and_bytes_too_many_are_refused() {
+    fn bad_lengths_and_trailing_bytes_are_rejected() {
         let stored = Message::Stored(vec![Digest([7; 32])]).encode();
         assert_eq!(
             Message::decode(&stored),
@@ -146,7 +146,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_a_message_or_are_refused(tag in 0u8..18, bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
+        fn arbitrary_bytes_round_trip_or_are_rejected(tag in 0u8..18, bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
             let bytes = [&[tag, 0, 0, 0][..], &bytes].concat();
             if let Ok(message) = Message::decode(&bytes) {
                 prop_assert_eq!(message.encode(), bytes);

@@ -70,7 +70,7 @@ impl Config {
 
     /// Validates the configuration, also for the largest validator set that the chain could grow to.
     pub fn check(&self) -> Result<(), ConfigError> {
-        let least = [
+        let must_be_positive = [
             ("checkpoint_interval", self.checkpoint_interval),
             ("archive_bound", self.archive_bound),
             ("max_batches", self.max_batches as u64),
@@ -79,7 +79,7 @@ impl Config {
             ("pipeline", self.pipeline),
             ("batches_per_seat", self.batches_per_seat as u64),
         ];
-        if let Some((name, _)) = least.into_iter().find(|(_, value)| *value == 0) {
+        if let Some((name, _)) = must_be_positive.into_iter().find(|(_, value)| *value == 0) {
             return Err(ConfigError::Zero(name));
         }
 
@@ -89,7 +89,7 @@ impl Config {
             return Err(ConfigError::Timeouts { first, longest });
         }
 
-        let bytes = self.longest_new_view();
+        let bytes = self.max_new_view_bytes();
         if bytes > MAX_MESSAGE as u64 {
             Err(ConfigError::NewView { bytes })
         } else {
@@ -99,7 +99,7 @@ impl Config {
 
     /// Returns the worst-case size of a `NewView` in bytes, for the largest validator set and a full window:
     /// a quorum of `ViewChange` messages, each with one certificate for its checkpoint and one per proposal.
-    fn longest_new_view(&self) -> u64 {
+    fn max_new_view_bytes(&self) -> u64 {
         let quorum =
             Quorum::new(MAX_VALIDATORS as u32).map_or(0, |quorum| u64::from(quorum.quorum()));
         // A length takes eight bytes, an enum tag four and an `Option` tag one.
@@ -205,7 +205,7 @@ mod tests {
 
     /// The size that `Config::check` tests equals that of a real worst-case message.
     #[test]
-    fn the_longest_new_view_is_as_long_as_it_is_said_to_be() {
+    fn new_view_size_bound_is_exact() {
         let config = Config {
             checkpoint_interval: 2,
             max_batches: 3,
@@ -251,6 +251,6 @@ mod tests {
             new_view: Some(new_view),
         };
 
-        assert_eq!(message.encode().len() as u64, config.longest_new_view());
+        assert_eq!(message.encode().len() as u64, config.max_new_view_bytes());
     }
 }

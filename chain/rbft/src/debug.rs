@@ -30,7 +30,7 @@ impl Rbft {
         let waiting = self.batches.waiting().count();
         let pending = self.epoch_end();
         let next = self.proposer.next();
-        let high = self.high();
+        let high = self.voting_ceiling();
         let base = self.member.durable().base;
         format!("{slots:?} next {next} high {high} base {base} end {pending:?} waiting {waiting}")
     }
@@ -39,7 +39,7 @@ impl Rbft {
     /// was missed.
     pub fn recount(&self) -> Result<(), String> {
         self.batches
-            .recount(|digest| self.log.proposals().any(|p| p.batches.contains(digest)))?;
+            .check_indexes(|digest| self.log.proposals().any(|p| p.batches.contains(digest)))?;
 
         let Durable {
             accepted,
@@ -48,10 +48,10 @@ impl Rbft {
             ..
         } = self.member.durable();
         let listed = [
-            self.log.recount(),
-            accepted.recount(),
-            prepared.recount(),
-            committed.recount(),
+            self.log.is_index_consistent(),
+            accepted.is_index_consistent(),
+            prepared.is_index_consistent(),
+            committed.is_index_consistent(),
         ];
         if listed.contains(&false) {
             return Err(format!(
@@ -68,13 +68,13 @@ impl Rbft {
             batches,
             context: self.vote_context(),
         };
-        let forgotten =
+        let is_missed =
             |sequence: &Sequence| !log.is_touched(*sequence) && rules.may_advance(*sequence);
         match self
             .log
             .iter()
             .map(|(sequence, _)| sequence)
-            .find(forgotten)
+            .find(is_missed)
         {
             Some(sequence) => Err(format!(
                 "sequence {sequence} could advance, but is not queued for processing"

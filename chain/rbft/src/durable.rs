@@ -110,7 +110,7 @@ pub struct Durable {
 }
 
 /// Number of past epochs whose last checkpoint is kept, for replicas that are still in one of them.
-const MAX_ENDED: usize = 1024;
+const MAX_ENDED_EPOCHS: usize = 1024;
 
 impl Durable {
     /// Returns the initial state of a new chain.
@@ -178,9 +178,9 @@ impl Durable {
             Record::Stable(certificate) => {
                 let sequence = certificate.vote.sequence;
                 self.stable = Some(certificate.clone());
-                self.accepted.forget(sequence);
-                self.prepared.forget(sequence);
-                self.committed.forget(sequence);
+                self.accepted.prune(sequence);
+                self.prepared.prune(sequence);
+                self.committed.prune(sequence);
             }
             Record::Epoch {
                 set,
@@ -191,7 +191,7 @@ impl Durable {
                 if let Some(ended) = ended {
                     self.ended.insert(ended.vote.epoch, ended.clone());
                 }
-                while self.ended.len() > MAX_ENDED {
+                while self.ended.len() > MAX_ENDED_EPOCHS {
                     self.ended.pop_first();
                 }
 
@@ -203,7 +203,7 @@ impl Durable {
 
                 self.accepted.clear();
                 self.prepared.clear();
-                self.committed.forget(*base);
+                self.committed.prune(*base);
                 if *rejoins {
                     self.amnesia = None;
                 }
@@ -226,11 +226,11 @@ impl Durable {
         let oldest = self.sets.iter().next().unwrap_or(&self.set);
         // Last checkpoints of epochs whose validator sets were pruned. The record needs a set, and any will
         // do.
-        let bare = self
+        let pruned_epochs = self
             .ended
             .iter()
             .filter(|(epoch, _)| epoch.0.saturating_add(1) < oldest.epoch().0);
-        let mut records: Vec<Record> = bare
+        let mut records: Vec<Record> = pruned_epochs
             .map(|(_, ended)| epoch(oldest, Sequence(0), Some(ended)))
             .collect();
 

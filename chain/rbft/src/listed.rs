@@ -11,9 +11,9 @@ use crate::vote::SignedVote;
 
 /// Index from a batch digest to the sequences whose proposals list it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Listed(BTreeSet<(Digest, Sequence)>);
+pub(crate) struct BatchIndex(BTreeSet<(Digest, Sequence)>);
 
-impl Listed {
+impl BatchIndex {
     pub(crate) fn add(&mut self, proposal: &Proposal, at: Sequence) {
         self.0
             .extend(proposal.batches.iter().map(|digest| (*digest, at)));
@@ -26,7 +26,7 @@ impl Listed {
     }
 
     /// Returns the sequences that list a batch, in ascending order.
-    pub(crate) fn at(&self, digest: &Digest) -> impl Iterator<Item = Sequence> + '_ {
+    pub(crate) fn sequences_of(&self, digest: &Digest) -> impl Iterator<Item = Sequence> + '_ {
         let digest = *digest;
         let from = self.0.range((digest, Sequence(0))..);
         from.take_while(move |(listed, _)| *listed == digest)
@@ -34,7 +34,7 @@ impl Listed {
     }
 
     pub(crate) fn lists(&self, digest: &Digest) -> bool {
-        self.at(digest).next().is_some()
+        self.sequences_of(digest).next().is_some()
     }
 }
 
@@ -65,15 +65,15 @@ impl Proposed for Committed {
 /// A map from sequence to a value that contains a proposal, also indexed by batch digest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SequenceMap<T> {
-    at: BTreeMap<Sequence, T>,
-    listed: Listed,
+    entries: BTreeMap<Sequence, T>,
+    batch_index: BatchIndex,
 }
 
 impl<T> Default for SequenceMap<T> {
     fn default() -> Self {
         Self {
-            at: BTreeMap::new(),
-            listed: Listed::default(),
+            entries: BTreeMap::new(),
+            batch_index: BatchIndex::default(),
         }
     }
 }
@@ -81,17 +81,17 @@ impl<T> Default for SequenceMap<T> {
 impl<T: Proposed> SequenceMap<T> {
     /// Returns the value at `sequence`.
     pub fn get(&self, sequence: &Sequence) -> Option<&T> {
-        self.at.get(sequence)
+        self.entries.get(sequence)
     }
 
     /// Whether there is a value at `sequence`.
     pub fn contains(&self, sequence: &Sequence) -> bool {
-        self.at.contains_key(sequence)
+        self.entries.contains_key(sequence)
     }
 
     /// Iterates over all values in order of sequence.
     pub fn values(&self) -> impl Iterator<Item = &T> {
-        self.at.values()
+        self.entries.values()
     }
 
     /// Iterates over the entries in `range` in order of sequence.
@@ -99,58 +99,58 @@ impl<T: Proposed> SequenceMap<T> {
         &self,
         range: impl RangeBounds<Sequence>,
     ) -> impl Iterator<Item = (&Sequence, &T)> {
-        self.at.range(range)
+        self.entries.range(range)
     }
 
     /// Returns the number of entries.
     pub fn len(&self) -> usize {
-        self.at.len()
+        self.entries.len()
     }
 
     /// Whether the map has no entries.
     pub fn is_empty(&self) -> bool {
-        self.at.is_empty()
+        self.entries.is_empty()
     }
 
     /// Whether any proposal in the map lists the batch.
     pub fn lists(&self, digest: &Digest) -> bool {
-        self.listed.lists(digest)
+        self.batch_index.lists(digest)
     }
 
     /// Checks that the batch index matches a full recomputation.
     #[cfg(any(test, feature = "testing"))]
-    pub(crate) fn recount(&self) -> bool {
-        let mut listed = Listed::default();
-        self.at
+    pub(crate) fn is_index_consistent(&self) -> bool {
+        let mut listed = BatchIndex::default();
+        self.entries
             .iter()
-            .for_each(|(sequence, what)| listed.add(what.proposal(), *sequence));
-        listed == self.listed
+            .for_each(|(sequence, value)| listed.add(value.proposal(), *sequence));
+        listed == self.batch_index
     }
 
     /// Inserts a value at its proposal's sequence, replacing any previous value.
     pub(crate) fn insert(&mut self, new: T) {
         let sequence = new.proposal().sequence;
-        self.listed.add(new.proposal(), sequence);
-        let Some(old) = self.at.insert(sequence, new) else {
+        self.batch_index.add(new.proposal(), sequence);
+        let Some(old) = self.entries.insert(sequence, new) else {
             return;
         };
 
-        let new = self.at.get(&sequence).map(Proposed::proposal);
+        let new = self.entries.get(&sequence).map(Proposed::proposal);
         if new != Some(old.proposal()) {
-            self.listed.remove(old.proposal(), sequence);
+            self.batch_index.remove(old.proposal(), sequence);
             // Restore the batches that both proposals list.
             new.into_iter()
-                .for_each(|new| self.listed.add(new, sequence));
+                .for_each(|new| self.batch_index.add(new, sequence));
         }
     }
 
     /// Removes all entries at or below `up_to`.
-    pub(crate) fn forget(&mut self, up_to: Sequence) {
-        while let Some(first) = self.at.first_entry()
+    pub(crate) fn prune(&mut self, up_to: Sequence) {
+        while let Some(first) = self.entries.first_entry()
             && *first.key() <= up_to
         {
             let (sequence, gone) = first.remove_entry();
-            self.listed.remove(gone.proposal(), sequence);
+            self.batch_index.remove(gone.proposal(), sequence);
         }
     }
 
@@ -178,13 +178,13 @@ mod tests {
             for (sequence, batches, forgets) in steps {
                 let sequence = Sequence(u64::from(sequence));
                 if forgets {
-                    places.forget(sequence);
+                    places.prune(sequence);
                 } else {
                     let batches = batches.into_iter().map(|b| Digest([b; 32])).collect();
                     places.insert((Proposal { batches, ..Proposal::null(Epoch(0), sequence) }, signed));
                 }
 
-                prop_assert!(places.recount(), "{places:?}");
+                prop_assert!(places.is_index_consistent(), "{places:?}");
                 for digest in (0..6).map(|b| Digest([b; 32])) {
                     let found = places.values().any(|(proposal, _)| proposal.batches.contains(&digest));
                     prop_assert_eq!(places.lists(&digest), found);

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn an_output_waits_for_the_records_before_it_and_for_no_others() {
+    fn output_waits_only_for_earlier_records() {
         let mut outbox = Outbox::default();
         let record = |n| Record::Archived(Sequence(n));
         let persist = |n| Output::Persist(record(n));

@@ -137,7 +137,7 @@ mod tests {
 
     /// The highest checkpoint and the highest view win, and null proposals fill the gaps.
     #[test]
-    fn a_view_begins_with_what_may_have_been_committed() {
+    fn new_view_repeats_possibly_committed_proposals() {
         let changes = [
             change(0, Some(10), &[(4, 11, 1), (2, 12, 2), (5, 15, 3)]),
             change(1, None, &[(1, 9, 4), (3, 12, 5)]),
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_view_of_a_new_epoch_begins_behind_its_base() {
+    fn view_without_checkpoint_starts_at_epoch_base() {
         let changes = [
             change(0, None, &[]),
             change(1, None, &[]),

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proposals_digest_names_every_field() {
+    fn proposal_digest_covers_every_field() {
         let chain = ChainId(Digest([9; 32]));
         let proposal = Proposal {
             epoch: Epoch(3),

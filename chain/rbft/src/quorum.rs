@@ -44,7 +44,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn the_seats_of_the_white_paper() {
+    fn quorum_sizes_for_known_replica_counts() {
         let q = |n| Quorum::new(n).map(|q| (q.faulty(), q.quorum()));
         assert_eq!(q(4), Ok((1, 3)));
         assert_eq!(q(7), Ok((2, 5)));
@@ -55,7 +55,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn quorums_intersect_in_a_correct_replica_and_correct_ones_suffice(n in 4u32..10_000) {
+        fn quorums_intersect_and_need_no_faulty_replica(n in 4u32..10_000) {
             let q = Quorum::new(n).unwrap();
             prop_assert!(2 * q.quorum() - n > q.faulty());
             prop_assert!(q.quorum() <= n - q.faulty());

@@ -46,7 +46,7 @@ mod tests {
     /// Uses a small-order point as the key, with a signature that only ZIP-215 accepts. Every implementation
     /// must give the same result (ZIP-215, "Test vectors").
     #[test]
-    fn the_rules_are_those_of_zip_215() {
+    fn verification_follows_zip_215() {
         let mut identity = [0u8; 32];
         identity[0] = 1;
         let mut signature = [0u8; 64];

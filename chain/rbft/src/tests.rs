@@ -19,15 +19,15 @@ struct Cluster {
     config: Config,
     batches: BTreeMap<Digest, Batch>,
     /// Names of each replica's outputs, in order.
-    told: Vec<Vec<&'static str>>,
+    output_names: Vec<Vec<&'static str>>,
     executed: Vec<Vec<Digest>>,
     disks: Vec<Durable>,
     now: u64,
     /// Whether the network drops checkpoint votes.
-    hushed: bool,
+    drops_checkpoint_votes: bool,
 }
 
-fn name(output: &Output) -> &'static str {
+fn output_name(output: &Output) -> &'static str {
     match output {
         Output::Persist(Record::Accepted { .. }) => "persist accepted",
         Output::Persist(Record::Prepared { .. }) => "persist prepared",
@@ -70,11 +70,11 @@ impl Cluster {
             sets,
             config,
             batches,
-            told,
+            output_names: told,
             executed,
             disks,
             now: 1000,
-            hushed: false,
+            drops_checkpoint_votes: false,
         }
     }
 
@@ -110,7 +110,7 @@ impl Cluster {
         let mut queue: VecDeque<(usize, Input)> = inputs.into_iter().collect();
         while let Some((at, input)) = queue.pop_front() {
             for output in self.replicas[at].step(Time(self.now), input) {
-                self.told[at].push(name(&output));
+                self.output_names[at].push(output_name(&output));
                 self.perform(at, output, &mut queue);
             }
         }
@@ -123,7 +123,7 @@ impl Cluster {
             Output::Send {
                 message: Message::Checkpoint { .. },
                 ..
-            } if self.hushed => return,
+            } if self.drops_checkpoint_votes => return,
             Output::Send { to, message } => (to, message),
             Output::Persist(record) => return self.disks[at].apply(&record),
             Output::SendBatch { to, digest } => (to, Message::Batch(self.batches[&digest].clone())),
@@ -178,7 +178,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_requested_checkpoint_replaces_the_empty_blocks_even_after_a_restart() {
+fn requested_checkpoint_avoids_empty_blocks() {
     for (requested, height) in [(None, 10), (Some(Sequence(1)), 1)] {
         let mut cluster = Cluster::new();
         cluster.config.checkpoint_interval = 10;
@@ -211,7 +211,7 @@ fn a_requested_checkpoint_replaces_the_empty_blocks_even_after_a_restart() {
 }
 
 #[test]
-fn a_batch_becomes_a_block_in_three_phases_and_each_promise_is_on_disk_first() {
+fn each_phase_persists_its_vote_before_sending() {
     let mut cluster = Cluster::new();
     cluster.start();
     assert!(
@@ -220,7 +220,7 @@ fn a_batch_becomes_a_block_in_three_phases_and_each_promise_is_on_disk_first() {
             .iter()
             .all(|r| r.takes_part() && r.doing() == "active")
     );
-    cluster.told.iter_mut().for_each(Vec::clear);
+    cluster.output_names.iter_mut().for_each(Vec::clear);
 
     let batch = Batch::sign(&CHAIN, cluster.keys[2], b"a request".to_vec(), &signer(2));
     cluster.run([(2, Input::Submit(batch))]);
@@ -249,27 +249,32 @@ fn a_batch_becomes_a_block_in_three_phases_and_each_promise_is_on_disk_first() {
         "checkpoint",
         "persist stable",
     ];
-    assert_eq!(cluster.told[0], primary);
+    assert_eq!(cluster.output_names[0], primary);
     for backup in [1, 3] {
         let mut wanted = primary;
         wanted[3] = "prepare";
-        assert_eq!(cluster.told[backup], wanted);
+        assert_eq!(cluster.output_names[backup], wanted);
     }
     assert_eq!(
-        cluster.told[2][..3],
+        cluster.output_names[2][..3],
         ["store batch", "send batch", "stored"]
     );
 
     // The batch is dropped once its block is archived.
-    cluster.told.iter_mut().for_each(Vec::clear);
+    cluster.output_names.iter_mut().for_each(Vec::clear);
     cluster.run((0..4).map(|n| (n, Input::Archived(Sequence(1)))));
-    assert!(cluster.told.iter().all(|told| told.contains(&"drop batch")));
+    assert!(
+        cluster
+            .output_names
+            .iter()
+            .all(|told| told.contains(&"drop batch"))
+    );
 }
 
 /// A block is scheduled for a time, and there are no batches. If the primary does not propose it, the backups
 /// allow for clock drift and then change the view.
 #[test]
-fn an_idle_chain_goes_on_when_an_act_is_due() {
+fn idle_chain_advances_when_an_action_is_due() {
     let mut cluster = Cluster::new();
     cluster.start();
     let blocks = |cluster: &Cluster| cluster.executed.iter().map(Vec::len).collect::<Vec<_>>();
@@ -312,33 +317,37 @@ fn an_idle_chain_goes_on_when_an_act_is_due() {
 /// All replicas restart with a full window executed and no stable checkpoint. They do not vote during
 /// recovery, so they must vote for those checkpoints afterwards: the full window allows no new block.
 #[test]
-fn a_full_window_becomes_stable_after_all_have_restarted() {
+fn full_window_becomes_stable_after_restart() {
     let mut cluster = Cluster::new();
     cluster.start();
-    cluster.hushed = true;
+    cluster.drops_checkpoint_votes = true;
     for n in 0..4u8 {
         let batch = Batch::sign(&CHAIN, cluster.keys[2], vec![n], &signer(2));
         cluster.run([(2, Input::Submit(batch))]);
     }
 
-    let places = |cluster: &Cluster| -> Vec<(u64, u64)> {
+    let executed_and_stable = |cluster: &Cluster| -> Vec<(u64, u64)> {
         cluster
             .replicas
             .iter()
             .map(|r| (r.executed().0, r.stable().0))
             .collect()
     };
-    assert_eq!(places(&cluster), [(4, 0); 4], "the window is full");
+    assert_eq!(
+        executed_and_stable(&cluster),
+        [(4, 0); 4],
+        "the window is full"
+    );
 
-    cluster.hushed = false;
+    cluster.drops_checkpoint_votes = false;
     cluster.start();
     cluster.now += cluster.config.resend_ms;
     cluster.run((0..4).map(|n| (n, Input::Tick)));
-    assert_eq!(places(&cluster), [(4, 4); 4]);
+    assert_eq!(executed_and_stable(&cluster), [(4, 4); 4]);
 }
 
 /// Returns a freshly started replica with index 3 in a set of four, with no peers running.
-fn alone(interval: u64, durable: Durable, change: Option<SetChange>) -> Rbft {
+fn isolated_replica(interval: u64, durable: Durable, change: Option<SetChange>) -> Rbft {
     let config = Config {
         checkpoint_interval: interval,
         ..Config::default()
@@ -381,10 +390,10 @@ fn checkpoint(sequence: u64) -> Certificate {
 /// PBFT section 4.4: sequences up to a certified checkpoint are decided, even if its state has not arrived
 /// yet. A vote there could complete a quorum for a conflicting proposal.
 #[test]
-fn nothing_is_voted_for_below_a_checkpoint_that_is_proven() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+fn no_votes_at_or_below_a_certified_checkpoint() {
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     replica.recovery.end();
-    replica.certified(checkpoint(4));
+    replica.on_checkpoint_certified(checkpoint(4));
 
     let mut proposed = |sequence: u64| {
         let proposal = Proposal::null(set(4).epoch(), Sequence(sequence));
@@ -397,11 +406,11 @@ fn nothing_is_voted_for_below_a_checkpoint_that_is_proven() {
             digest,
         };
         let vote = vote.sign(&CHAIN, Seat(0), &signer(0));
-        replica.propose_handler().take(proposal, vote);
+        replica.propose_handler().on_pre_prepare(proposal, vote);
         replica.vote_handler().advance(Sequence(sequence));
         std::mem::take(replica.member.outputs())
             .iter()
-            .map(name)
+            .map(output_name)
             .collect::<Vec<_>>()
     };
 
@@ -413,7 +422,7 @@ fn nothing_is_voted_for_below_a_checkpoint_that_is_proven() {
 /// The peers may have advanced and pruned the state that this replica is waiting for.
 #[test]
 fn replica_polls_for_later_checkpoints_during_state_transfer() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
 
@@ -430,7 +439,7 @@ fn replica_polls_for_later_checkpoints_during_state_transfer() {
                     _ => None,
                 });
         let nonce = asked.unwrap_or_else(|| panic!("it asks nobody at {now}"));
-        (0..2).for_each(|n| replica.located(keys[n], nonce, Some(checkpoint(at))));
+        (0..2).for_each(|n| replica.on_recovery(keys[n], nonce, Some(checkpoint(at))));
 
         let wanted = |output| {
             if let Output::SyncState(c) = output {
@@ -455,15 +464,15 @@ fn replica_polls_for_later_checkpoints_during_state_transfer() {
 /// unrequested.
 #[test]
 fn checkpoint_beyond_the_window_starts_state_transfer() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     replica.recovery.end();
     replica.member.outputs().clear();
 
     let certified = |replica: &mut Rbft, sequence: u64| {
-        replica.certified(checkpoint(sequence));
+        replica.on_checkpoint_certified(checkpoint(sequence));
         std::mem::take(replica.member.outputs())
             .iter()
-            .map(name)
+            .map(output_name)
             .collect::<Vec<_>>()
     };
 
@@ -494,20 +503,20 @@ fn checkpoint_beyond_the_window_starts_state_transfer() {
         "the others have gone on"
     );
     assert!(
-        out.iter().any(|output| name(output) == "sync"),
+        out.iter().any(|output| output_name(output) == "sync"),
         "and out of the window again"
     );
 }
 
 /// No signature covers the archived height, so each replica may report only its own.
 #[test]
-fn nobody_says_what_is_archived_for_another_one() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+fn relayed_archive_height_is_ignored() {
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     let vote = |seat: u16| checkpoint(2).vote.sign(&CHAIN, Seat(seat), &signer(seat));
 
     for seat in 0..3 {
-        replica.take_checkpoint(&keys[2], vote(seat), Sequence(u64::MAX));
+        replica.on_checkpoint(&keys[2], vote(seat), Sequence(u64::MAX));
     }
     assert_eq!(
         replica.agreed_archived(),
@@ -515,7 +524,7 @@ fn nobody_says_what_is_archived_for_another_one() {
         "one of them has said so, and it may lie"
     );
 
-    replica.take_checkpoint(&keys[1], vote(1), Sequence(9));
+    replica.on_checkpoint(&keys[1], vote(1), Sequence(9));
     assert_eq!(replica.agreed_archived(), Sequence(9));
 }
 
@@ -527,7 +536,7 @@ fn interrupted_epoch_change_completes_at_startup() {
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     let change = SetChange::new(Sequence(0), keys, Vec::new()).unwrap();
 
-    let replica = alone(1, durable, Some(change));
+    let replica = isolated_replica(1, durable, Some(change));
     assert_eq!(
         (replica.epoch(), replica.member.durable().base),
         (Epoch(4), Sequence(4))
@@ -537,7 +546,7 @@ fn interrupted_epoch_change_completes_at_startup() {
 /// The primary skips a sequence. No request timer covers it, and no later block can be executed.
 #[test]
 fn gap_before_a_committed_block_triggers_view_change() {
-    let mut replica = alone(10, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(10, Durable::new(set(4)), None);
     replica.recovery.end();
 
     let committed = |sequence: u64| {
@@ -551,7 +560,7 @@ fn gap_before_a_committed_block_triggers_view_change() {
         let times = (from..from + 10_000).step_by(500);
         times
             .flat_map(|now| replica.step(Time(now), Input::Tick))
-            .map(|o| name(&o))
+            .map(|o| output_name(&o))
             .collect()
     };
 
@@ -562,12 +571,12 @@ fn gap_before_a_committed_block_triggers_view_change() {
 
     replica.vote_handler().commit_block(committed(3));
     assert!(ticks(&mut replica, 20_000).contains(&"view_change"));
-    assert_eq!(replica.execution.handed_out(), Sequence(0));
+    assert_eq!(replica.execution.dispatched(), Sequence(0));
 }
 
 #[test]
-fn two_checkpoint_votes_for_different_states_are_shown() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+fn conflicting_checkpoint_votes_produce_evidence() {
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     replica.member.outputs().clear();
     let key = *set(4).key(Seat(1)).unwrap();
     let vote = checkpoint(2).vote;
@@ -577,33 +586,35 @@ fn two_checkpoint_votes_for_different_states_are_shown() {
             replica.member.outputs().is_empty(),
             "once is no equivocation"
         );
-        replica.take_checkpoint(
+        replica.on_checkpoint(
             &key,
             Vote { digest, ..vote }.sign(&CHAIN, Seat(1), &signer(1)),
             Sequence(0),
         );
     }
 
-    let shown = replica
+    let has_evidence = replica
         .member
         .outputs()
         .iter()
         .any(|o| matches!(o, Output::Evidence(e) if e.seat == Seat(1)));
-    assert!(shown, "{:?}", replica.member.outputs());
+    assert!(has_evidence, "{:?}", replica.member.outputs());
 }
 
 /// An overdue batch goes to the peers that have not reported it. The primary is blamed only once a quorum has
 /// reported it.
 #[test]
 fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
-    let mut replica = alone(10, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(10, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
 
     let batch = Batch::sign(&CHAIN, keys[1], b"it".to_vec(), &signer(1));
     let digest = batch.digest();
-    replica.batch_handler().take(keys[1], batch.digest(), batch);
-    replica.batch_handler().store(digest, false);
+    replica
+        .batch_handler()
+        .on_batch(keys[1], batch.digest(), batch);
+    replica.batch_handler().on_stored(digest, false);
     replica.batches.report(Seat(1), &[digest], 9);
 
     let mut now = 1000;
@@ -650,8 +661,8 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
 /// checkpoint is certified meanwhile.
 #[test]
 fn starting_replica_does_not_vote_until_a_quorum_responds() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
-    replica.certified(checkpoint(4));
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
+    replica.on_checkpoint_certified(checkpoint(4));
 
     for now in (2_000..60_000).step_by(500) {
         let out = replica.step(Time(now), Input::Tick);
@@ -668,8 +679,8 @@ fn starting_replica_does_not_vote_until_a_quorum_responds() {
 
 /// Clients skip a validator that is `negotiating`, but trust the state of one that is `locating`.
 #[test]
-fn only_the_first_search_for_the_others_counts_as_negotiating() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+fn locating_reports_negotiating_only_at_startup() {
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     for (first, word) in [(true, "negotiating"), (false, "locating")] {
         replica.recovery_handler().locate(first);
         assert_eq!(replica.doing(), word);
@@ -679,7 +690,7 @@ fn only_the_first_search_for_the_others_counts_as_negotiating() {
 /// A replica that missed a whole view change learns of the new view when it asks for its peers' checkpoints.
 #[test]
 fn replica_that_missed_a_new_view_receives_it() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
 
@@ -707,10 +718,10 @@ fn replica_that_missed_a_new_view_receives_it() {
         let newest =
             replica
                 .recovery_handler()
-                .negotiated(keys[0], nonce, epoch, Some(new_view.clone()));
+                .on_negotiated(keys[0], nonce, epoch, Some(new_view.clone()));
         newest
             .into_iter()
-            .for_each(|newest| replica.take_new_view(newest));
+            .for_each(|newest| replica.on_new_view(newest));
         (replica.view(), replica.present.is_active())
     };
 
@@ -723,11 +734,11 @@ fn replica_that_missed_a_new_view_receives_it() {
 
     // The replica passes the `NewView` on to peers that lack it.
     replica.member.outputs().clear();
-    for (view, told) in [(2, true), (3, false)] {
+    for (view, expects_new_view) in [(2, true), (3, false)] {
         replica
             .answer_handler(keys[1])
-            .view(Nonce(7), epoch, View(view));
-        let wanted = told.then(|| new_view.clone());
+            .on_negotiate(Nonce(7), epoch, View(view));
+        let wanted = expects_new_view.then(|| new_view.clone());
         let answer = Message::Negotiated {
             nonce: Nonce(7),
             epoch,
@@ -746,7 +757,7 @@ fn replica_that_missed_a_new_view_receives_it() {
 /// A state transfer may already include the batch, in which case no proposal will ever list it.
 #[test]
 fn already_executed_batch_is_dropped_on_arrival() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     let key = *set(4).key(Seat(1)).unwrap();
     let batch = |n: u8| Batch::sign(&CHAIN, key, vec![n], &signer(1));
     let digests = [batch(0).digest(), batch(1).digest()];
@@ -754,8 +765,10 @@ fn already_executed_batch_is_dropped_on_arrival() {
     for (n, done) in [(0, true), (1, false)] {
         replica
             .batch_handler()
-            .take(key, batch(n).digest(), batch(n));
-        replica.batch_handler().store(digests[usize::from(n)], done);
+            .on_batch(key, batch(n).digest(), batch(n));
+        replica
+            .batch_handler()
+            .on_stored(digests[usize::from(n)], done);
     }
 
     assert_eq!(
@@ -773,13 +786,13 @@ fn already_executed_batch_is_dropped_on_arrival() {
 
     // A batch that was removed while it was being written is dropped too.
     replica.member.outputs().clear();
-    replica.batch_handler().store(Digest([9; 32]), false);
+    replica.batch_handler().on_stored(Digest([9; 32]), false);
     assert_eq!(
         replica
             .member
             .outputs()
             .iter()
-            .map(name)
+            .map(output_name)
             .collect::<Vec<_>>(),
         ["drop batch"]
     );
@@ -787,8 +800,8 @@ fn already_executed_batch_is_dropped_on_arrival() {
 
 /// Keys are free to generate, so a peer outside the validator set must not be able to consume memory.
 #[test]
-fn batches_of_strangers_leave_nothing_behind() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+fn batches_from_non_validators_use_no_memory() {
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     let before = replica.size();
 
     for n in 0..50u8 {
@@ -800,7 +813,7 @@ fn batches_of_strangers_leave_nothing_behind() {
         };
         replica
             .batch_handler()
-            .take(stranger, batch.digest(), batch);
+            .on_batch(stranger, batch.digest(), batch);
     }
 
     assert_eq!(replica.size(), before);
@@ -808,15 +821,15 @@ fn batches_of_strangers_leave_nothing_behind() {
 
 /// Validators that have left could sign anything for a past epoch.
 #[test]
-fn a_checkpoint_of_an_epoch_that_is_over_leads_nowhere() {
+fn checkpoint_from_a_past_epoch_is_ignored() {
     let mut durable = Durable::new(set(4));
     durable.apply(&Record::Stable(checkpoint(4)));
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     let key = keys[0];
     let change = SetChange::new(Sequence(0), keys, Vec::new()).unwrap();
-    let mut replica = alone(1, durable, Some(change));
+    let mut replica = isolated_replica(1, durable, Some(change));
 
-    replica.certified(checkpoint(400));
+    replica.on_checkpoint_certified(checkpoint(400));
     assert_eq!(replica.checkpoints.ahead(), None);
 
     let view = View(1);
@@ -835,9 +848,9 @@ fn a_checkpoint_of_an_epoch_that_is_over_leads_nowhere() {
         }
     };
 
-    replica.take_view_change(&key, change(400));
+    replica.on_view_change(&key, change(400));
     assert_eq!(replica.present.changes().len(), 0);
 
-    replica.take_view_change(&key, change(4));
+    replica.on_view_change(&key, change(4));
     assert_eq!(replica.present.changes().len(), 1, "where the epoch began");
 }

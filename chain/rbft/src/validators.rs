@@ -172,7 +172,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn primaries_take_turns_and_a_set_has_one_name() {
+    fn primary_rotates_and_set_digests_differ() {
         let four = set(4);
         assert_eq!(
             (0..6).map(|v| four.primary(View(v)).0).collect::<Vec<_>>(),

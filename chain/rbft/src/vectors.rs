@@ -14,7 +14,7 @@ use crate::vote::{SignedVote, Vote, VoteKind};
 const FORMATS: &str = include_str!("../../../docs/formats.md");
 
 /// Returns the test vector in the table row that starts with `row`.
-fn pinned(row: &str) -> &'static str {
+fn test_vector(row: &str) -> &'static str {
     let line = FORMATS
         .lines()
         .find(|line| line.starts_with(&format!("| {row}")));
@@ -27,7 +27,7 @@ fn hash(bytes: &[u8]) -> String {
 }
 
 /// Returns a certificate with dummy signatures. Only its vote is covered by an enclosing signature.
-fn of(vote: Vote) -> Certificate {
+fn dummy_certificate(vote: Vote) -> Certificate {
     Certificate {
         vote,
         signers: vec![7],
@@ -49,18 +49,18 @@ fn view_change(seat: u16, stable: Option<Certificate>, prepared: Vec<Prepared>) 
 }
 
 #[test]
-fn votes_are_signed_as_the_formats_say() {
+fn vote_bytes_match_vectors() {
     for (kind, row) in [
         (VoteKind::Prepare, "signed bytes of a prepare vote"),
         (VoteKind::Commit, "signed bytes of a commit vote"),
         (VoteKind::Checkpoint, "signed bytes of a checkpoint vote"),
     ] {
-        assert_eq!(hash(&vote(kind).signing_bytes(&CHAIN)), pinned(row));
+        assert_eq!(hash(&vote(kind).signing_bytes(&CHAIN)), test_vector(row));
     }
 }
 
 #[test]
-fn proposals_batches_and_sets_have_the_names_that_the_formats_say() {
+fn proposal_batch_and_set_digests_match_vectors() {
     let batches = vec![Digest([1; 32]), Digest([2; 32])];
     let proposal = Proposal {
         epoch: Epoch(3),
@@ -70,7 +70,7 @@ fn proposals_batches_and_sets_have_the_names_that_the_formats_say() {
     };
     assert_eq!(
         proposal.digest(&CHAIN).to_string(),
-        pinned("proposal: epoch 3")
+        test_vector("proposal: epoch 3")
     );
 
     let batch = Batch {
@@ -78,37 +78,44 @@ fn proposals_batches_and_sets_have_the_names_that_the_formats_say() {
         payload: b"payload".to_vec(),
         signature: [0; 64],
     };
-    assert_eq!(batch.digest().to_string(), pinned("batch: origin"));
+    assert_eq!(batch.digest().to_string(), test_vector("batch: origin"));
     assert_eq!(
         hash(&Batch::signing_bytes(&CHAIN, &batch.digest())),
-        pinned("signed bytes of that batch")
+        test_vector("signed bytes of that batch")
     );
 
     let set = ValidatorSet::new(Epoch(3), (1..=4).map(|n| [n; 32]).collect()).unwrap();
-    assert_eq!(set.digest().to_string(), pinned("validator set: epoch"));
+    assert_eq!(
+        set.digest().to_string(),
+        test_vector("validator set: epoch")
+    );
 }
 
 #[test]
-fn views_are_changed_as_the_formats_say() {
+fn view_change_bytes_match_vectors() {
     let nothing = view_change(2, None, Vec::new());
     assert_eq!(
         hash(&nothing.signing_bytes(&CHAIN)),
-        pinned("signed bytes of a view change that has nothing")
+        test_vector("signed bytes of a view change that has nothing")
     );
 
     let epoch = Epoch(3);
     let sequence = Sequence(71);
     let prepared = Prepared {
         proposal: Proposal::null(epoch, sequence),
-        certificate: of(Vote {
+        certificate: dummy_certificate(Vote {
             sequence,
             ..vote(VoteKind::Prepare)
         }),
     };
-    let full = view_change(2, Some(of(vote(VoteKind::Checkpoint))), vec![prepared]);
+    let full = view_change(
+        2,
+        Some(dummy_certificate(vote(VoteKind::Checkpoint))),
+        vec![prepared],
+    );
     assert_eq!(
         hash(&full.signing_bytes(&CHAIN)),
-        pinned("signed bytes of a view change with")
+        test_vector("signed bytes of a view change with")
     );
 
     let changes = vec![
@@ -124,12 +131,12 @@ fn views_are_changed_as_the_formats_say() {
     };
     assert_eq!(
         hash(&new_view.signing_bytes(&CHAIN)),
-        pinned("signed bytes of a new view")
+        test_vector("signed bytes of a new view")
     );
 }
 
 #[test]
-fn records_and_evidence_have_the_bytes_that_the_formats_say() {
+fn record_and_evidence_bytes_match_vectors() {
     let epoch = Epoch(3);
     let view = View(6);
     let sequence = Sequence(70);
@@ -148,9 +155,13 @@ fn records_and_evidence_have_the_bytes_that_the_formats_say() {
     };
     let prepared = Prepared {
         proposal: proposal.clone(),
-        certificate: of(prepare),
+        certificate: dummy_certificate(prepare),
     };
-    let changes = vec![view_change(2, Some(of(checkpoint)), vec![prepared.clone()])];
+    let changes = vec![view_change(
+        2,
+        Some(dummy_certificate(checkpoint)),
+        vec![prepared.clone()],
+    )];
     let set = ValidatorSet::new(epoch, (1..=4).map(|n| [n; 32]).collect()).unwrap();
 
     let records = [
@@ -171,13 +182,13 @@ fn records_and_evidence_have_the_bytes_that_the_formats_say() {
         },
         Record::Committed(Committed {
             proposal,
-            certificate: of(commit),
+            certificate: dummy_certificate(commit),
         }),
-        Record::Stable(of(checkpoint)),
+        Record::Stable(dummy_certificate(checkpoint)),
         Record::Epoch {
             set,
             base: sequence,
-            ended: Some(of(checkpoint)),
+            ended: Some(dummy_certificate(checkpoint)),
             rejoins: true,
         },
         Record::Amnesia(Nonce(7)),
@@ -185,7 +196,7 @@ fn records_and_evidence_have_the_bytes_that_the_formats_say() {
     ];
     assert_eq!(
         hash(&records.map(|record| record.encode()).concat()),
-        pinned("a record of each kind")
+        test_vector("a record of each kind")
     );
 
     let evidence = Evidence {
@@ -193,5 +204,5 @@ fn records_and_evidence_have_the_bytes_that_the_formats_say() {
         first: cast(prepare),
         second: cast(commit),
     };
-    assert_eq!(hash(&evidence.encode()), pinned("evidence: seat 2"));
+    assert_eq!(hash(&evidence.encode()), test_vector("evidence: seat 2"));
 }

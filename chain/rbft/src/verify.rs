@@ -89,38 +89,40 @@ pub struct Rules<'a> {
 pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Verified, Rejected> {
     let mut digest = None;
     match &message {
-        Message::Batch(batch) => digest = Some(rules.batch(batch)?),
+        Message::Batch(batch) => digest = Some(rules.verify_batch(batch)?),
         Message::Stored(digests) | Message::FetchBatches(digests)
             if digests.len() > MAX_DIGESTS =>
         {
             return Err(Rejected::Malformed("too many batch digests"));
         }
         Message::PrePrepare { proposal, vote } => {
-            rules.proposed(proposal, vote)?;
+            rules.verify_pre_prepare(proposal, vote)?;
         }
-        Message::Prepare(vote) => rules.vote(vote, VoteKind::Prepare)?,
-        Message::Commit(vote) => rules.vote(vote, VoteKind::Commit)?,
-        Message::Checkpoint { vote, .. } => rules.vote(vote, VoteKind::Checkpoint)?,
-        Message::ViewChange(change) => rules.view_change(change)?,
+        Message::Prepare(vote) => rules.verify_vote(vote, VoteKind::Prepare)?,
+        Message::Commit(vote) => rules.verify_vote(vote, VoteKind::Commit)?,
+        Message::Checkpoint { vote, .. } => rules.verify_vote(vote, VoteKind::Checkpoint)?,
+        Message::ViewChange(change) => rules.verify_view_change(change)?,
         Message::NewView(new_view)
         | Message::Negotiated {
             new_view: Some(new_view),
             ..
         } => {
-            rules.new_view(new_view)?;
+            rules.verify_new_view(new_view)?;
         }
         Message::Recovery {
             stable: Some(stable),
             ..
         } => {
-            rules.certificate(stable, VoteKind::Checkpoint)?;
+            rules.verify_certificate(stable, VoteKind::Checkpoint)?;
         }
         Message::Pqc(entries) if entries.len() > MAX_PQC => {
             return Err(Rejected::Malformed(
                 "too many entries in a recovery response",
             ));
         }
-        Message::Pqc(entries) => entries.iter().try_for_each(|entry| rules.entry(entry))?,
+        Message::Pqc(entries) => entries
+            .iter()
+            .try_for_each(|entry| rules.verify_pqc_entry(entry))?,
         Message::Archived { epoch, .. } => {
             rules.set(*epoch)?;
         }
@@ -145,7 +147,7 @@ impl Rules<'_> {
         self.sets.get(epoch).ok_or(Rejected::UnknownEpoch(epoch))
     }
 
-    fn batch(&self, batch: &Batch) -> Result<Digest, Rejected> {
+    fn verify_batch(&self, batch: &Batch) -> Result<Digest, Rejected> {
         if batch.payload.len() > MAX_BATCH_BYTES {
             return Err(Rejected::Malformed("a batch exceeds the size limit"));
         }
@@ -158,14 +160,18 @@ impl Rules<'_> {
         Err(Rejected::Signature("batch"))
     }
 
-    fn vote(&self, vote: &SignedVote, kind: VoteKind) -> Result<(), Rejected> {
+    fn verify_vote(&self, vote: &SignedVote, kind: VoteKind) -> Result<(), Rejected> {
         if vote.vote.kind != kind {
             return Err(Rejected::Mismatch);
         }
         Ok(vote.verify(self.chain, self.set(vote.vote.epoch)?, self.checker)?)
     }
 
-    fn certificate(&self, certificate: &Certificate, kind: VoteKind) -> Result<(), Rejected> {
+    fn verify_certificate(
+        &self,
+        certificate: &Certificate,
+        kind: VoteKind,
+    ) -> Result<(), Rejected> {
         if certificate.vote.kind != kind {
             return Err(Rejected::Mismatch);
         }
@@ -173,7 +179,7 @@ impl Rules<'_> {
     }
 
     /// Checks that a vote is for this proposal, and that the proposal is within the batch limit.
-    fn about(&self, vote: &crate::Vote, proposal: &Proposal) -> Result<(), Rejected> {
+    fn check_vote_matches(&self, vote: &crate::Vote, proposal: &Proposal) -> Result<(), Rejected> {
         let same = vote.epoch == proposal.epoch
             && vote.sequence == proposal.sequence
             && vote.digest == proposal.digest(self.chain);
@@ -186,20 +192,20 @@ impl Rules<'_> {
     }
 
     /// Verifies a pre-prepare: the vote must be the primary's prepare vote for the proposal.
-    fn proposed(&self, proposal: &Proposal, vote: &SignedVote) -> Result<(), Rejected> {
-        self.about(&vote.vote, proposal)?;
+    fn verify_pre_prepare(&self, proposal: &Proposal, vote: &SignedVote) -> Result<(), Rejected> {
+        self.check_vote_matches(&vote.vote, proposal)?;
         if self.set(vote.vote.epoch)?.primary(vote.vote.view) != vote.seat {
             return Err(Rejected::NotPrimary);
         }
-        self.vote(vote, VoteKind::Prepare)
+        self.verify_vote(vote, VoteKind::Prepare)
     }
 
-    fn prepared(&self, prepared: &Prepared) -> Result<(), Rejected> {
-        self.about(&prepared.certificate.vote, &prepared.proposal)?;
-        self.certificate(&prepared.certificate, VoteKind::Prepare)
+    fn verify_prepared(&self, prepared: &Prepared) -> Result<(), Rejected> {
+        self.check_vote_matches(&prepared.certificate.vote, &prepared.proposal)?;
+        self.verify_certificate(&prepared.certificate, VoteKind::Prepare)
     }
 
-    fn view_change(&self, change: &ViewChange) -> Result<(), Rejected> {
+    fn verify_view_change(&self, change: &ViewChange) -> Result<(), Rejected> {
         let set = self.set(change.epoch)?;
         let key = set.key(change.seat).ok_or(BadVote::Seat(change.seat))?;
         if !self
@@ -210,7 +216,7 @@ impl Rules<'_> {
         }
 
         if let Some(stable) = &change.stable {
-            self.certificate(stable, VoteKind::Checkpoint)?;
+            self.verify_certificate(stable, VoteKind::Checkpoint)?;
         }
         let stable = change.stable.as_ref().map(|c| c.vote);
         if stable.is_some_and(|vote| vote.epoch > change.epoch) {
@@ -245,12 +251,12 @@ impl Rules<'_> {
             }
 
             last = Some(vote.sequence);
-            self.prepared(prepared)?;
+            self.verify_prepared(prepared)?;
         }
         Ok(())
     }
 
-    fn new_view(&self, new_view: &NewView) -> Result<(), Rejected> {
+    fn verify_new_view(&self, new_view: &NewView) -> Result<(), Rejected> {
         let set = self.set(new_view.epoch)?;
         let primary = set.primary(new_view.view);
         let key = set.key(primary).ok_or(BadVote::Seat(primary))?;
@@ -276,12 +282,12 @@ impl Rules<'_> {
                     "a new view contains a view change for another view or epoch",
                 ));
             }
-            self.view_change(change)?;
+            self.verify_view_change(change)?;
         }
         Ok(())
     }
 
-    fn entry(&self, entry: &PqcEntry) -> Result<(), Rejected> {
+    fn verify_pqc_entry(&self, entry: &PqcEntry) -> Result<(), Rejected> {
         if entry.votes.len() > 2 {
             return Err(Rejected::Malformed(
                 "a recovery entry has more than two votes",
@@ -289,21 +295,21 @@ impl Rules<'_> {
         }
 
         if let Some(committed) = &entry.committed {
-            self.about(&committed.vote, &entry.proposal)?;
-            self.certificate(committed, VoteKind::Commit)?;
+            self.check_vote_matches(&committed.vote, &entry.proposal)?;
+            self.verify_certificate(committed, VoteKind::Commit)?;
         }
         if let Some(proposed) = &entry.proposed {
-            self.proposed(&entry.proposal, proposed)?;
+            self.verify_pre_prepare(&entry.proposal, proposed)?;
         }
 
         for vote in &entry.votes {
-            self.about(&vote.vote, &entry.proposal)?;
+            self.check_vote_matches(&vote.vote, &entry.proposal)?;
             let kind = if vote.vote.kind == VoteKind::Commit {
                 VoteKind::Commit
             } else {
                 VoteKind::Prepare
             };
-            self.vote(vote, kind)?;
+            self.verify_vote(vote, kind)?;
         }
         Ok(())
     }

@@ -168,14 +168,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn every_field_is_under_the_signature() {
+    fn signature_covers_every_field() {
         let set = set(4);
         for kind in VoteKind::ALL {
             let signed = vote(kind).sign(&CHAIN, Seat(2), &signer(2));
-            let judge = |signed: &SignedVote, chain| signed.verify(&chain, &set, &Zip215);
-            assert_eq!(judge(&signed, CHAIN), Ok(()));
+            let verify = |signed: &SignedVote, chain| signed.verify(&chain, &set, &Zip215);
+            assert_eq!(verify(&signed, CHAIN), Ok(()));
             assert_eq!(
-                judge(&signed, ChainId(Digest([1; 32]))),
+                verify(&signed, ChainId(Digest([1; 32]))),
                 Err(BadVote::Signature(Seat(2)))
             );
 
@@ -196,24 +196,24 @@ pub(crate) mod tests {
                 let mut forged = signed;
                 change(&mut forged);
                 assert!(
-                    matches!(judge(&forged, CHAIN), Err(BadVote::Signature(_))),
+                    matches!(verify(&forged, CHAIN), Err(BadVote::Signature(_))),
                     "{forged:?}"
                 );
             }
 
-            let mut viewed = signed;
-            viewed.vote.view.0 += 1;
+            let mut wrong_view = signed;
+            wrong_view.vote.view.0 += 1;
             let wanted = if kind == VoteKind::Checkpoint {
                 BadVote::View
             } else {
                 BadVote::Signature(Seat(2))
             };
-            assert_eq!(judge(&viewed, CHAIN), Err(wanted));
+            assert_eq!(verify(&wrong_view, CHAIN), Err(wanted));
         }
     }
 
     #[test]
-    fn strangers_and_other_epochs_do_not_count() {
+    fn unknown_seat_or_wrong_epoch_is_rejected() {
         let set = set(4);
         let signed = vote(VoteKind::Commit).sign(&CHAIN, Seat(4), &signer(4));
         assert_eq!(

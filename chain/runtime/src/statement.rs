@@ -15,7 +15,7 @@ use wmall_ledger::{
 };
 use wmall_rbft::Time;
 
-use crate::assets::{Act, Assets, scheduled};
+use crate::assets::{Act, Assets, scheduled_account};
 use crate::framework::module::Module;
 
 /// A receipt from an account's history.
@@ -67,13 +67,13 @@ pub enum BadStatement {
 pub struct Statement {
     account: AccountId,
     /// The asset that fees are paid in.
-    fees: AssetId,
+    fee_asset: AssetId,
     holding: Holding,
     changes: Vec<Change>,
     /// Scheduled transfers to the account that are not yet due, in execution order.
     waiting: BTreeMap<(Time, usize), (TransactionId, u64)>,
     /// Number of transfers scheduled so far. It orders the transfers that are due at the same time.
-    scheduled: usize,
+    scheduled_count: usize,
 }
 
 impl Statement {
@@ -84,11 +84,11 @@ impl Statement {
         let waiting = BTreeMap::new();
         Self {
             account,
-            fees,
+            fee_asset: fees,
             holding: first,
             changes,
             waiting,
-            scheduled: 0,
+            scheduled_count: 0,
         }
     }
 
@@ -111,8 +111,8 @@ impl Statement {
         }
 
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
-        if fee > 0 && self.is_own(&payer) && self.fees == self.holding.asset {
-            self.change((by, time), fee_pot(), |has| has.checked_sub(fee))?;
+        if fee > 0 && self.is_own(&payer) && self.fee_asset == self.holding.asset {
+            self.record_change((by, time), fee_pot(), |has| has.checked_sub(fee))?;
         }
         Ok(())
     }
@@ -152,7 +152,7 @@ impl Statement {
                     // Report a shared action under its own id. The hash chain names the transaction
                     // that scheduled it, but another account may have sent that transaction, and
                     // this account could not look it up.
-                    if crate::framework::access::is_shared(&receipt) {
+                    if crate::framework::access::is_scheduled_batch(&receipt) {
                         self.changes
                             .iter_mut()
                             .skip(first)
@@ -183,10 +183,10 @@ impl Statement {
         };
 
         if let Some(from) = from.filter(|from| asset == self.holding.asset && self.is_own(from)) {
-            self.change(at, to.unwrap_or(from), |has| has.checked_sub(units))?;
+            self.record_change(at, to.unwrap_or(from), |has| has.checked_sub(units))?;
         }
         if let Some(to) = to.filter(|to| asset == self.holding.asset && self.is_own(to)) {
-            self.change(at, from.unwrap_or(to), |has| has.checked_add(units))?;
+            self.record_change(at, from.unwrap_or(to), |has| has.checked_add(units))?;
         }
         Ok(())
     }
@@ -207,19 +207,19 @@ impl Statement {
             Act::Transfer { asset, outputs } if asset == held => {
                 for (to, units) in outputs {
                     if self.is_own(&sender) {
-                        self.change(at, to, |has| has.checked_sub(units))?;
+                        self.record_change(at, to, |has| has.checked_sub(units))?;
                     }
                     if self.is_own(&to) {
-                        self.change(at, sender, |has| has.checked_add(units))?;
+                        self.record_change(at, sender, |has| has.checked_add(units))?;
                     }
                 }
                 Ok(())
             }
             Act::Issue { asset, to, units } if asset == held && self.is_own(&to) => {
-                self.change(at, to, |has| has.checked_add(units))
+                self.record_change(at, to, |has| has.checked_add(units))
             }
             Act::Burn { asset, units } if asset == held && self.is_own(&sender) => {
-                self.change(at, sender, |has| has.checked_sub(units))
+                self.record_change(at, sender, |has| has.checked_sub(units))
             }
             Act::Schedule {
                 asset,
@@ -229,11 +229,11 @@ impl Statement {
             } if asset == held => {
                 if self.is_own(&to) {
                     self.waiting
-                        .insert((Time(at_ms), self.scheduled), (at.0, units));
-                    self.scheduled = self.scheduled.saturating_add(1);
+                        .insert((Time(at_ms), self.scheduled_count), (at.0, units));
+                    self.scheduled_count = self.scheduled_count.saturating_add(1);
                 }
                 if self.is_own(&sender) {
-                    self.change(at, scheduled(), |has| has.checked_sub(units))
+                    self.record_change(at, scheduled_account(), |has| has.checked_sub(units))
                 } else {
                     Ok(())
                 }
@@ -250,12 +250,14 @@ impl Statement {
             .filter(|first| first.key().0 <= now)
         {
             let ((time, _), (by, units)) = first.remove_entry();
-            self.change((by, time), scheduled(), |has| has.checked_add(units))?;
+            self.record_change((by, time), scheduled_account(), |has| {
+                has.checked_add(units)
+            })?;
         }
         Ok(())
     }
 
-    fn change(
+    fn record_change(
         &mut self,
         (by, time): (TransactionId, Time),
         other: AccountId,

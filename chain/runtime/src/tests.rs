@@ -69,7 +69,7 @@ fn signed(unsigned: Unsigned, by: &[u8]) -> Transaction {
     }
 }
 
-fn rising(who: std::ops::Range<u8>) -> Vec<[u8; 32]> {
+fn sorted_keys(who: std::ops::Range<u8>) -> Vec<[u8; 32]> {
     let mut keys: Vec<_> = who.map(public).collect();
     keys.sort_unstable();
     keys
@@ -100,7 +100,7 @@ fn genesis(fees: FeeRule) -> Genesis {
         time: Time(NOW),
         validators: (20..24).map(first_validator).collect(),
         council: Council {
-            keys: rising(30..33),
+            keys: sorted_keys(30..33),
             threshold: 2,
         },
         assets: vec![points],

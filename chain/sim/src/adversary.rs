@@ -11,13 +11,13 @@ use crate::report::Count;
 use crate::rng::Rng;
 
 /// Number of messages kept for replay.
-const REMEMBERED: usize = 64;
+const MAX_RECORDED_MESSAGES: usize = 64;
 
 /// One adversary's behaviour settings and recorded messages.
 pub struct Adversary {
     chain: wmall_rbft::ChainId,
     signer: Box<dyn Signer>,
-    heard: Vec<Message>,
+    recorded: Vec<Message>,
     composer: Composer,
     /// This field and the next four: each misbehaviour happens with probability 1 in n, or never if n is 0.
     omits: u64,
@@ -32,15 +32,15 @@ pub struct Adversary {
 
 /// The messages that an adversary sends in place of one correct message.
 #[derive(Default)]
-pub struct Said {
+pub struct AdversaryOutput {
     /// The messages to send.
     pub messages: Vec<Message>,
     /// The misbehaviours applied. Empty if the adversary sends only the correct message.
-    pub acts: Vec<Count>,
+    pub misbehaviours: Vec<Count>,
 }
 
 /// Current position of the validator that an adversary controls.
-pub struct Standpoint<'a> {
+pub struct ValidatorPosition<'a> {
     /// Validator set of its epoch.
     pub set: &'a ValidatorSet,
     /// The validator's public key.
@@ -56,12 +56,12 @@ pub struct Standpoint<'a> {
 impl Adversary {
     /// Creates an adversary with random behaviour settings.
     pub fn new(chain: wmall_rbft::ChainId, signer: Box<dyn Signer>, rng: &mut Rng) -> Self {
-        let mut often = |most: u64| if rng.one_in(3) { 0 } else { 2 + rng.roll(most) };
-        let omits = often(6);
-        let equivocates = often(4);
-        let mutates = often(10);
-        let replays = often(20);
-        let composes = often(30);
+        let mut draw_odds = |most: u64| if rng.one_in(3) { 0 } else { 2 + rng.roll(most) };
+        let omits = draw_odds(6);
+        let equivocates = draw_odds(4);
+        let mutates = draw_odds(10);
+        let replays = draw_odds(20);
+        let composes = draw_odds(30);
         let composer = Composer::default();
         let heard = Vec::new();
         let hides = rng.one_in(3);
@@ -69,7 +69,7 @@ impl Adversary {
         Self {
             chain,
             signer,
-            heard,
+            recorded: heard,
             composer,
             omits,
             equivocates,
@@ -81,32 +81,32 @@ impl Adversary {
     }
 
     /// Records a message for later replay or reuse.
-    pub fn hears(&mut self, message: &Message, rng: &mut Rng) {
-        self.composer.hears(message);
-        if self.heard.len() < REMEMBERED {
-            self.heard.push(message.clone());
+    pub fn record(&mut self, message: &Message, rng: &mut Rng) {
+        self.composer.record(message);
+        if self.recorded.len() < MAX_RECORDED_MESSAGES {
+            self.recorded.push(message.clone());
         } else if rng.one_in(4) {
-            let at = rng.roll(REMEMBERED as u64) as usize;
-            self.heard[at] = message.clone();
+            let at = rng.roll(MAX_RECORDED_MESSAGES as u64) as usize;
+            self.recorded[at] = message.clone();
         }
     }
 
     /// Returns the messages to send to peer `to` in place of `message`.
-    pub fn says(
+    pub fn intercept(
         &mut self,
         message: Message,
         to: usize,
-        at: &Standpoint<'_>,
+        at: &ValidatorPosition<'_>,
         rng: &mut Rng,
-    ) -> Said {
-        let mut said = Said::default();
-        if rng.one_in(self.replays) && !self.heard.is_empty() {
-            let old = self.heard[rng.roll(self.heard.len() as u64) as usize].clone();
-            said.acts.push(Count::Replayed);
-            if place(&old).is_some_and(|then| then < (at.set.epoch(), at.view)) {
-                said.acts.push(Count::ReplayedLater);
+    ) -> AdversaryOutput {
+        let mut output = AdversaryOutput::default();
+        if rng.one_in(self.replays) && !self.recorded.is_empty() {
+            let old = self.recorded[rng.roll(self.recorded.len() as u64) as usize].clone();
+            output.misbehaviours.push(Count::Replayed);
+            if epoch_and_view(&old).is_some_and(|then| then < (at.set.epoch(), at.view)) {
+                output.misbehaviours.push(Count::ReplayedLater);
             }
-            said.messages.push(match old {
+            output.messages.push(match old {
                 // Replay another validator's genuine vote with a false archived height.
                 Message::Checkpoint { vote, .. } if rng.one_in(2) => Message::Checkpoint {
                     vote,
@@ -119,61 +119,61 @@ impl Adversary {
         if rng.one_in(self.composes)
             && let Some(composed) = self.composer.compose(&self.chain, &*self.signer, at, rng)
         {
-            said.acts.push(Count::Composed);
-            said.messages.push(composed);
+            output.misbehaviours.push(Count::Composed);
+            output.messages.push(composed);
         }
 
         let hides = self.hides && rng.one_in(2);
         if hides && matches!(message, Message::Prepare(_)) {
-            said.acts.push(Count::Omitted);
-            return said;
+            output.misbehaviours.push(Count::Omitted);
+            return output;
         }
-        if hides && let Message::ViewChange(wish) = &message {
-            said.acts.push(Count::Composed);
-            said.messages.push(self.composer.reveal_or_hide_prepared(
+        if hides && let Message::ViewChange(view_change) = &message {
+            output.misbehaviours.push(Count::Composed);
+            output.messages.push(self.composer.reveal_or_hide_prepared(
                 &self.chain,
                 &*self.signer,
                 at,
-                wish,
+                view_change,
                 rng,
             ));
-            return said;
+            return output;
         }
 
         if rng.one_in(self.omits) {
             let batch = matches!(message, Message::Batch(_));
-            said.acts.push(if batch {
+            output.misbehaviours.push(if batch {
                 Count::Withheld
             } else {
                 Count::Omitted
             });
-            return said;
+            return output;
         }
 
         let (message, act) = if to.is_multiple_of(2) && rng.one_in(self.equivocates) {
-            self.otherwise(message)
+            self.equivocate(message)
         } else if rng.one_in(self.mutates) {
-            self.mutated(message, rng)
+            self.mutate(message, rng)
         } else {
             (message, None)
         };
-        said.acts.extend(act);
-        said.messages.push(message);
-        said
+        output.misbehaviours.extend(act);
+        output.messages.push(message);
+        output
     }
 
     fn sign(&self, vote: &mut SignedVote) {
         vote.signature = self.signer.sign(&vote.vote.signing_bytes(&self.chain));
     }
 
-    fn proposes(&self, proposal: Proposal, mut vote: SignedVote) -> Message {
+    fn signed_pre_prepare(&self, proposal: Proposal, mut vote: SignedVote) -> Message {
         vote.vote.digest = proposal.digest(&self.chain);
         self.sign(&mut vote);
         Message::PrePrepare { proposal, vote }
     }
 
-    fn votes(&self, mut vote: SignedVote, signs: bool) -> Message {
-        if signs {
+    fn vote_message(&self, mut vote: SignedVote, sign_again: bool) -> Message {
+        if sign_again {
             self.sign(&mut vote);
         }
         if vote.vote.kind == VoteKind::Commit {
@@ -184,15 +184,18 @@ impl Adversary {
     }
 
     /// Equivocates: returns a conflicting version of the message with a valid signature.
-    fn otherwise(&self, message: Message) -> (Message, Option<Count>) {
+    fn equivocate(&self, message: Message) -> (Message, Option<Count>) {
         match message {
             Message::PrePrepare { mut proposal, vote } => {
                 proposal.time_ms ^= 1;
-                (self.proposes(proposal, vote), Some(Count::TwoProposals))
+                (
+                    self.signed_pre_prepare(proposal, vote),
+                    Some(Count::TwoProposals),
+                )
             }
             Message::Prepare(mut vote) | Message::Commit(mut vote) => {
                 vote.vote.digest.0[0] ^= 1;
-                (self.votes(vote, true), Some(Count::Equivocated))
+                (self.vote_message(vote, true), Some(Count::Equivocated))
             }
             Message::Checkpoint {
                 mut vote,
@@ -212,40 +215,43 @@ impl Adversary {
 
     /// Corrupts randomly chosen fields of the message. Also returns the kind of misbehaviour, or
     /// `None` for a message type that is left unchanged.
-    fn mutated(&self, message: Message, rng: &mut Rng) -> (Message, Option<Count>) {
-        let any = rng.any();
+    fn mutate(&self, message: Message, rng: &mut Rng) -> (Message, Option<Count>) {
+        let random = rng.any();
         let (message, act) = match message {
             Message::PrePrepare {
                 mut proposal,
                 mut vote,
             } => {
-                match any % 5 {
+                match random % 5 {
                     4 => {
-                        proposal.epoch = Epoch(proposal.epoch.0.saturating_sub(1 + any % 2));
+                        proposal.epoch = Epoch(proposal.epoch.0.saturating_sub(1 + random % 2));
                         vote.vote.epoch = proposal.epoch;
                     }
-                    0 => proposal.sequence.0 += any % 100,
+                    0 => proposal.sequence.0 += random % 100,
                     1 => proposal.batches.reverse(),
-                    2 => proposal.batches.push(Digest([any as u8; 32])),
+                    2 => proposal.batches.push(Digest([random as u8; 32])),
                     _ => proposal.time_ms = u64::MAX,
                 }
 
                 vote.vote.sequence = proposal.sequence;
-                (self.proposes(proposal, vote), Count::Changed)
+                (self.signed_pre_prepare(proposal, vote), Count::Changed)
             }
             Message::Prepare(mut vote) | Message::Commit(mut vote) => {
-                match any % 5 {
-                    0 => vote.vote.sequence.0 = any >> 8,
-                    1 => vote.vote.view = View(vote.vote.view.0 + any % 3),
-                    2 => vote.vote.epoch = Epoch(any % 4),
+                match random % 5 {
+                    0 => vote.vote.sequence.0 = random >> 8,
+                    1 => vote.vote.view = View(vote.vote.view.0 + random % 3),
+                    2 => vote.vote.epoch = Epoch(random % 4),
                     3 => vote.seat.0 ^= 1,
-                    _ => vote.vote.digest = Digest([any as u8; 32]),
+                    _ => vote.vote.digest = Digest([random as u8; 32]),
                 }
-                (self.votes(vote, !any.is_multiple_of(7)), Count::Changed)
+                (
+                    self.vote_message(vote, !random.is_multiple_of(7)),
+                    Count::Changed,
+                )
             }
             Message::Checkpoint { mut vote, .. } => {
-                vote.vote.sequence.0 += any % 1000;
-                vote.vote.digest = Digest([any as u8; 32]);
+                vote.vote.sequence.0 += random % 1000;
+                vote.vote.digest = Digest([random as u8; 32]);
                 self.sign(&mut vote);
                 (
                     Message::Checkpoint {
@@ -256,16 +262,16 @@ impl Adversary {
                 )
             }
             Message::ViewChange(change) => {
-                let (change, act) = self.wish(change, any);
+                let (change, act) = self.mutate_view_change(change, random);
                 (Message::ViewChange(change), act)
             }
             Message::NewView(mut new_view) => {
-                let nested = any % 4 == 3;
-                match any % 4 {
+                let nested = random % 4 == 3;
+                match random % 4 {
                     0 => drop(new_view.changes.pop()),
                     1 => new_view.changes.reverse(),
                     2 => new_view.view.0 += 1,
-                    _ => new_view.changes.iter_mut().for_each(spoil),
+                    _ => new_view.changes.iter_mut().for_each(corrupt_certificate),
                 }
 
                 new_view.signature = self.signer.sign(&new_view.signing_bytes(&self.chain));
@@ -277,12 +283,12 @@ impl Adversary {
                 (Message::NewView(new_view), act)
             }
             Message::Negotiated { nonce, epoch, .. } => {
-                let nonce = if any.is_multiple_of(2) {
+                let nonce = if random.is_multiple_of(2) {
                     nonce
                 } else {
-                    Nonce(any)
+                    Nonce(random)
                 };
-                let epoch = Epoch(epoch.0 + any % 3);
+                let epoch = Epoch(epoch.0 + random % 3);
                 (
                     Message::Negotiated {
                         nonce,
@@ -297,13 +303,13 @@ impl Adversary {
                 stable,
                 executed,
             } => {
-                let mut stable = stable.filter(|_| !any.is_multiple_of(3));
+                let mut stable = stable.filter(|_| !random.is_multiple_of(3));
                 if let Some(certificate) = &mut stable
-                    && any.is_multiple_of(4)
+                    && random.is_multiple_of(4)
                 {
                     certificate.vote.sequence.0 += 1000;
                 }
-                let executed = Sequence(executed.0 ^ any);
+                let executed = Sequence(executed.0 ^ random);
                 (
                     Message::Recovery {
                         nonce,
@@ -314,11 +320,11 @@ impl Adversary {
                 )
             }
             Message::Pqc(mut entries) => {
-                entries.iter_mut().for_each(|entry| forge(entry, any));
+                entries.iter_mut().for_each(|entry| forge(entry, random));
                 (Message::Pqc(entries), Count::ForgedPqc)
             }
             Message::Stored(mut digests) => {
-                digests.push(Digest([any as u8; 32]));
+                digests.push(Digest([random as u8; 32]));
                 (Message::Stored(digests), Count::Changed)
             }
             other => return (other, None),
@@ -327,13 +333,13 @@ impl Adversary {
     }
 
     /// Mutates a `ViewChange` and signs it again.
-    fn wish(&self, mut change: ViewChange, any: u64) -> (ViewChange, Count) {
-        match any % 6 {
+    fn mutate_view_change(&self, mut change: ViewChange, random: u64) -> (ViewChange, Count) {
+        match random % 6 {
             0 => change.view = View(u64::MAX),
-            1 => change.view.0 += 1 + any % 50,
+            1 => change.view.0 += 1 + random % 50,
             2 => change.prepared.clear(),
             3 => change.stable = None,
-            4 => spoil(&mut change),
+            4 => corrupt_certificate(&mut change),
             _ => {
                 if let Some(prepared) = change.prepared.last_mut() {
                     prepared.proposal.time_ms ^= 1;
@@ -341,7 +347,7 @@ impl Adversary {
             }
         }
 
-        let act = match any % 6 {
+        let act = match random % 6 {
             0 => Count::HugeView,
             1..=3 => Count::Changed,
             _ => Count::NestedCertificate,
@@ -353,7 +359,7 @@ impl Adversary {
 }
 
 /// Returns the epoch and view of a message, if it has them.
-fn place(message: &Message) -> Option<(Epoch, View)> {
+fn epoch_and_view(message: &Message) -> Option<(Epoch, View)> {
     match message {
         Message::PrePrepare { vote, .. } | Message::Prepare(vote) | Message::Commit(vote) => {
             Some((vote.vote.epoch, vote.vote.view))
@@ -366,7 +372,7 @@ fn place(message: &Message) -> Option<(Epoch, View)> {
 
 /// Invalidates a `ViewChange`: removes a signer from a prepared certificate, or alters the checkpoint so that
 /// its signatures no longer match.
-fn spoil(change: &mut ViewChange) {
+fn corrupt_certificate(change: &mut ViewChange) {
     if let Some(prepared) = change.prepared.first_mut() {
         prepared.certificate.signatures.pop();
         if let Some(byte) = prepared
@@ -383,8 +389,8 @@ fn spoil(change: &mut ViewChange) {
 }
 
 /// Tampers with a PQC entry so that its votes no longer support it.
-fn forge(entry: &mut PqcEntry, any: u64) {
-    match any % 3 {
+fn forge(entry: &mut PqcEntry, random: u64) {
+    match random % 3 {
         0 => entry.proposal.time_ms ^= 1,
         1 => entry.committed = None,
         _ => {

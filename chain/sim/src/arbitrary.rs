@@ -8,16 +8,16 @@ use wmall_rbft::{
 use crate::rng::Rng;
 
 /// A checker that accepts every signature.
-pub struct Believes;
+pub struct AcceptAllChecker;
 
-impl Checker for Believes {
+impl Checker for AcceptAllChecker {
     fn check(&self, _: &PublicKey, _: &[u8], _: &Signature) -> bool {
         true
     }
 }
 
 /// Generates arbitrary messages, with values near the replica's position or at the limits of their types.
-pub struct Any<'a> {
+pub struct MessageGenerator<'a> {
     /// Id of the chain.
     pub chain: &'a wmall_rbft::ChainId,
     /// Number of validators.
@@ -29,7 +29,7 @@ pub struct Any<'a> {
     /// The replica's view.
     pub view: u64,
     /// Nonce of the replica's last recovery request.
-    pub asked: Nonce,
+    pub request_nonce: Nonce,
     /// Source of randomness.
     pub rng: &'a mut Rng,
 }
@@ -39,7 +39,7 @@ pub fn state(sequence: Sequence) -> Digest {
     Digest([sequence.0 as u8 % 3; 32])
 }
 
-impl Any<'_> {
+impl MessageGenerator<'_> {
     fn sequence(&mut self) -> Sequence {
         match self.rng.roll(300) {
             0 => Sequence(self.rng.any()),
@@ -159,7 +159,7 @@ impl Any<'_> {
         }
     }
 
-    fn change(&mut self, view: View, seat: Seat) -> ViewChange {
+    fn view_change(&mut self, view: View, seat: Seat) -> ViewChange {
         let stable = (!self.rng.one_in(3)).then(|| {
             let sequence = self.sequence();
             let proposal = self.proposal(sequence);
@@ -192,7 +192,7 @@ impl Any<'_> {
         let view = View(self.near(self.view));
         let changes = (0..self.size - (self.size - 1) / 3)
             .map(|seat| {
-                let change = self.change(view, Seat(seat as u16));
+                let change = self.view_change(view, Seat(seat as u16));
                 ViewChange { epoch, ..change }
             })
             .collect();
@@ -205,7 +205,7 @@ impl Any<'_> {
         }
     }
 
-    fn entry(&mut self) -> PqcEntry {
+    fn pqc_entry(&mut self) -> PqcEntry {
         let sequence = self.sequence();
         let proposal = self.proposal(sequence);
         let committed = self
@@ -235,7 +235,7 @@ impl Any<'_> {
         let nonce = if self.rng.one_in(3) {
             Nonce(self.rng.any())
         } else {
-            self.asked
+            self.request_nonce
         };
         let epoch = Epoch(self.near(self.epoch));
 
@@ -282,7 +282,7 @@ impl Any<'_> {
             8 => {
                 let view = View(self.near(self.view.saturating_add(1)));
                 let seat = self.seat();
-                Message::ViewChange(self.change(view, seat))
+                Message::ViewChange(self.view_change(view, seat))
             }
             9 => Message::NewView(self.new_view()),
             10 => Message::Negotiate {
@@ -316,7 +316,7 @@ impl Any<'_> {
             },
             _ => Message::Pqc(
                 (0..self.rng.pick(&[1u64, 2, 5, 70]))
-                    .map(|_| self.entry())
+                    .map(|_| self.pqc_entry())
                     .collect(),
             ),
         }

@@ -10,12 +10,12 @@ use wmall_rbft::{
     Proposal, Seat, Sequence, SignedVote, Signer, View, ViewChange, Vote, VoteKind,
 };
 
-use crate::adversary::Standpoint;
+use crate::adversary::ValidatorPosition;
 use crate::ledger::{Request, encode};
 use crate::rng::Rng;
 
 /// Number of items of each kind kept for reuse.
-const REMEMBERED: usize = 48;
+const MAX_RECORDED_ITEMS: usize = 48;
 /// Request numbers from this value up are made up by adversaries.
 const FIRST_FORGED_REQUEST: u64 = 1 << 48;
 /// Limit on made-up batches, to be divided by the number of validators, because each batch causes all-to-all
@@ -26,7 +26,7 @@ const MAX_FORGED_BATCHES: usize = 200;
 #[derive(Default)]
 pub(super) struct Composer {
     proposals: VecDeque<Proposal>,
-    stables: VecDeque<Certificate>,
+    checkpoints: VecDeque<Certificate>,
     prepared: VecDeque<Prepared>,
     committed: VecDeque<(Proposal, Certificate)>,
     new_views: VecDeque<NewView>,
@@ -36,17 +36,17 @@ pub(super) struct Composer {
     /// have.
     prepares: BTreeMap<(Epoch, View, Sequence, Digest), BTreeMap<Seat, SignedVote>>,
     /// Number of batches made up so far.
-    strange: usize,
+    forged_batches: usize,
 }
 
-fn remember<T>(all: &mut VecDeque<T>, one: T) {
-    if all.len() == REMEMBERED {
+fn push_bounded<T>(all: &mut VecDeque<T>, one: T) {
+    if all.len() == MAX_RECORDED_ITEMS {
         all.pop_front();
     }
     all.push_back(one);
 }
 
-fn any<'a, T>(all: &'a VecDeque<T>, rng: &mut Rng) -> Option<&'a T> {
+fn pick_random<'a, T>(all: &'a VecDeque<T>, rng: &mut Rng) -> Option<&'a T> {
     all.get(rng.roll(all.len() as u64) as usize)
 }
 
@@ -54,7 +54,7 @@ fn any<'a, T>(all: &'a VecDeque<T>, rng: &mut Rng) -> Option<&'a T> {
 struct Author<'a> {
     chain: &'a ChainId,
     signer: &'a dyn Signer,
-    at: &'a Standpoint<'a>,
+    position: &'a ValidatorPosition<'a>,
     seat: Seat,
 }
 
@@ -74,21 +74,21 @@ impl Author<'_> {
 
     /// Returns the first view at or after `from` in which this validator is the primary.
     fn own_view(&self, from: View) -> Option<View> {
-        (from.0..from.0 + self.at.set.size() as u64)
+        (from.0..from.0 + self.position.set.size() as u64)
             .map(View)
-            .find(|v| self.at.set.primary(*v) == self.seat)
+            .find(|v| self.position.set.primary(*v) == self.seat)
     }
 }
 
 impl Composer {
-    pub(super) fn hears(&mut self, message: &Message) {
+    pub(super) fn record(&mut self, message: &Message) {
         match message {
             Message::PrePrepare { proposal, vote } => {
-                remember(&mut self.proposals, proposal.clone());
-                self.hears_prepare(*vote);
+                push_bounded(&mut self.proposals, proposal.clone());
+                self.record_prepare(*vote);
             }
-            Message::Prepare(vote) => self.hears_prepare(*vote),
-            Message::ViewChange(change) => self.hears_change(change),
+            Message::Prepare(vote) => self.record_prepare(*vote),
+            Message::ViewChange(change) => self.record_view_change(change),
             Message::NewView(new_view)
             | Message::Negotiated {
                 new_view: Some(new_view),
@@ -97,21 +97,21 @@ impl Composer {
                 new_view
                     .changes
                     .iter()
-                    .for_each(|change| self.hears_change(change));
-                remember(&mut self.new_views, new_view.clone());
+                    .for_each(|change| self.record_view_change(change));
+                push_bounded(&mut self.new_views, new_view.clone());
             }
             Message::Recovery {
                 stable: Some(stable),
                 ..
-            } => remember(&mut self.stables, stable.clone()),
+            } => push_bounded(&mut self.checkpoints, stable.clone()),
             Message::Negotiate { nonce, .. } | Message::RecoveryInit { nonce, .. } => {
-                remember(&mut self.nonces, *nonce);
+                push_bounded(&mut self.nonces, *nonce);
             }
             Message::Pqc(entries) => {
                 for entry in entries {
-                    remember(&mut self.proposals, entry.proposal.clone());
+                    push_bounded(&mut self.proposals, entry.proposal.clone());
                     if let Some(proof) = &entry.committed {
-                        remember(&mut self.committed, (entry.proposal.clone(), proof.clone()));
+                        push_bounded(&mut self.committed, (entry.proposal.clone(), proof.clone()));
                     }
                 }
             }
@@ -119,7 +119,7 @@ impl Composer {
         }
     }
 
-    fn hears_prepare(&mut self, vote: SignedVote) {
+    fn record_prepare(&mut self, vote: SignedVote) {
         let Vote {
             epoch,
             view,
@@ -132,28 +132,28 @@ impl Composer {
             .or_default()
             .insert(vote.seat, vote);
 
-        if self.prepares.len() > 4 * REMEMBERED {
+        if self.prepares.len() > 4 * MAX_RECORDED_ITEMS {
             self.prepares.pop_first();
         }
     }
 
     /// Returns the prepared certificates that the adversary can form from the received votes plus
     /// its own.
-    fn proves(&self, by: &Author<'_>) -> impl Iterator<Item = Prepared> {
-        let size = by.at.set.size();
-        let quorum = by.at.set.quorum();
+    fn provable_prepared(&self, by: &Author<'_>) -> impl Iterator<Item = Prepared> {
+        let size = by.position.set.size();
+        let quorum = by.position.set.quorum();
         self.proposals.iter().flat_map(move |proposal| {
             let epoch = proposal.epoch;
             let digest = proposal.digest(by.chain);
             let range = (epoch, View(0), Sequence(0), Digest([0; 32]))..;
-            let of_this = self
-                .prepares
-                .range(range)
-                .filter(move |((e, _, sequence, d), _)| {
-                    *e == epoch && *sequence == proposal.sequence && *d == digest
-                });
+            let matching_votes =
+                self.prepares
+                    .range(range)
+                    .filter(move |((e, _, sequence, d), _)| {
+                        *e == epoch && *sequence == proposal.sequence && *d == digest
+                    });
 
-            of_this.filter_map(move |((_, view, ..), votes)| {
+            matching_votes.filter_map(move |((_, view, ..), votes)| {
                 let mut votes = votes.clone();
                 votes
                     .entry(by.seat)
@@ -169,19 +169,19 @@ impl Composer {
         })
     }
 
-    fn hears_change(&mut self, change: &ViewChange) {
+    fn record_view_change(&mut self, change: &ViewChange) {
         change
             .stable
             .iter()
-            .for_each(|stable| remember(&mut self.stables, stable.clone()));
+            .for_each(|stable| push_bounded(&mut self.checkpoints, stable.clone()));
         change
             .prepared
             .iter()
-            .for_each(|prepared| remember(&mut self.prepared, prepared.clone()));
+            .for_each(|prepared| push_bounded(&mut self.prepared, prepared.clone()));
 
         self.changes
             .insert((change.epoch, change.view, change.seat), change.clone());
-        if self.changes.len() > 4 * REMEMBERED {
+        if self.changes.len() > 4 * MAX_RECORDED_ITEMS {
             self.changes.pop_first();
         }
     }
@@ -191,14 +191,14 @@ impl Composer {
         &mut self,
         chain: &ChainId,
         signer: &dyn Signer,
-        at: &Standpoint<'_>,
+        at: &ValidatorPosition<'_>,
         rng: &mut Rng,
     ) -> Option<Message> {
         let seat = at.set.seat_of(&at.key)?;
         let by = Author {
             chain,
             signer,
-            at,
+            position: at,
             seat,
         };
 
@@ -208,16 +208,18 @@ impl Composer {
             2 => Some(self.checkpoint(&by, rng)),
             3 => {
                 let view = View(at.view.0 + rng.roll(3));
-                let stable = any(&self.stables, rng).cloned();
-                Some(Message::ViewChange(self.change(&by, view, stable, 3, rng)))
+                let stable = pick_random(&self.checkpoints, rng).cloned();
+                Some(Message::ViewChange(
+                    self.view_change(&by, view, stable, 3, rng),
+                ))
             }
             4 => self.new_view(&by, rng),
             5 => self.pqc(&by, rng),
-            6 => self.answer(rng),
+            6 => self.recovery_response(rng),
             // Send a batch to this peer only, so that the peers together hold more of the
             // adversary's batches than one quota allows.
-            7 if self.strange < MAX_FORGED_BATCHES / at.set.size() => {
-                self.strange += 1;
+            7 if self.forged_batches < MAX_FORGED_BATCHES / at.set.size() => {
+                self.forged_batches += 1;
                 let payload = encode(&[Request::Plain(FIRST_FORGED_REQUEST | rng.any() >> 20)]);
                 Some(Message::Batch(Batch::sign(chain, at.key, payload, signer)))
             }
@@ -234,25 +236,32 @@ impl Composer {
         &self,
         chain: &ChainId,
         signer: &dyn Signer,
-        at: &Standpoint<'_>,
-        wish: &ViewChange,
+        at: &ValidatorPosition<'_>,
+        original: &ViewChange,
         rng: &mut Rng,
     ) -> Message {
         let by = Author {
             chain,
             signer,
-            at,
-            seat: wish.seat,
+            position: at,
+            seat: original.seat,
         };
         let left_out = rng.roll(2);
-        Message::ViewChange(self.change(&by, wish.view, wish.stable.clone(), left_out, rng))
+        Message::ViewChange(self.view_change(
+            &by,
+            original.view,
+            original.stable.clone(),
+            left_out,
+            rng,
+        ))
     }
 
     /// Builds a pre-prepare at a random sequence in or just outside the window, with batches from another
     /// proposal.
     fn proposal(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
-        let sequence = Sequence((by.at.stable.0 + rng.roll(by.at.window + 3)).saturating_sub(1));
-        let known = any(&self.proposals, rng)?;
+        let sequence =
+            Sequence((by.position.stable.0 + rng.roll(by.position.window + 3)).saturating_sub(1));
+        let known = pick_random(&self.proposals, rng)?;
         let batches = known
             .batches
             .iter()
@@ -261,19 +270,19 @@ impl Composer {
             .collect();
 
         let proposal = Proposal {
-            epoch: by.at.set.epoch(),
+            epoch: by.position.set.epoch(),
             sequence,
             time_ms: known.time_ms,
             batches,
         };
-        let vote = by.vote(VoteKind::Prepare, by.own_view(by.at.view)?, &proposal);
+        let vote = by.vote(VoteKind::Prepare, by.own_view(by.position.view)?, &proposal);
         Some(Message::PrePrepare { proposal, vote })
     }
 
     /// Builds a vote for a received proposal, in the current or an adjacent view.
     fn vote(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
-        let proposal = any(&self.proposals, rng)?;
-        let view = View((by.at.view.0 + rng.roll(3)).saturating_sub(1));
+        let proposal = pick_random(&self.proposals, rng)?;
+        let view = View((by.position.view.0 + rng.roll(3)).saturating_sub(1));
         if rng.one_in(2) {
             return Some(Message::Prepare(by.vote(VoteKind::Prepare, view, proposal)));
         }
@@ -282,12 +291,12 @@ impl Composer {
 
     /// Builds a vote for a made-up checkpoint.
     fn checkpoint(&self, by: &Author<'_>, rng: &mut Rng) -> Message {
-        let sequence = Sequence(by.at.stable.0 + rng.roll(2 * by.at.window));
-        let digest =
-            any(&self.stables, rng).map_or(Digest([rng.roll(3) as u8; 32]), |c| c.vote.digest);
+        let sequence = Sequence(by.position.stable.0 + rng.roll(2 * by.position.window));
+        let digest = pick_random(&self.checkpoints, rng)
+            .map_or(Digest([rng.roll(3) as u8; 32]), |c| c.vote.digest);
         let kind = VoteKind::Checkpoint;
         let vote = Vote {
-            epoch: by.at.set.epoch(),
+            epoch: by.position.set.epoch(),
             kind,
             view: View(0),
             sequence,
@@ -303,7 +312,7 @@ impl Composer {
 
     /// Builds a `ViewChange` on the checkpoint `stable`. Omits each prepared proposal with probability 1 in
     /// `left_out`: 1 omits all, and 0 omits none.
-    fn change(
+    fn view_change(
         &self,
         by: &Author<'_>,
         view: View,
@@ -311,16 +320,21 @@ impl Composer {
         left_out: u64,
         rng: &mut Rng,
     ) -> ViewChange {
-        let epoch = by.at.set.epoch();
+        let epoch = by.position.set.epoch();
         let stable = stable.filter(|c| c.vote.epoch <= epoch);
         let mut claims: BTreeMap<Sequence, Prepared> = BTreeMap::new();
         let low = stable.as_ref().map_or(Sequence(0), |c| c.vote.sequence);
 
-        for prepared in self.prepared.iter().cloned().chain(self.proves(by)) {
+        for prepared in self
+            .prepared
+            .iter()
+            .cloned()
+            .chain(self.provable_prepared(by))
+        {
             let vote = prepared.certificate.vote;
             let fits = vote.epoch == epoch
                 && vote.view < view
-                && (low.0 + 1..=low.0 + by.at.window).contains(&vote.sequence.0);
+                && (low.0 + 1..=low.0 + by.position.window).contains(&vote.sequence.0);
             // Prefer the certificate from the oldest view, which other replicas may have superseded.
             let older = claims
                 .get(&vote.sequence)
@@ -346,12 +360,12 @@ impl Composer {
     /// Builds a `NewView` for a view that the adversary leads. The quorum is drawn at random from
     /// the received `ViewChange` messages and one that the adversary makes up.
     fn new_view(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
-        let epoch = by.at.set.epoch();
-        let near = by.at.view.0..=by.at.view.0 + by.at.set.size() as u64;
+        let epoch = by.position.set.epoch();
+        let near = by.position.view.0..=by.position.view.0 + by.position.set.size() as u64;
         let ours =
             |c: &&ViewChange| c.epoch == epoch && c.seat != by.seat && near.contains(&c.view.0);
         let heard = self.changes.values().filter(ours);
-        let view = by.own_view(heard.map(|c| c.view).max().unwrap_or(by.at.view))?;
+        let view = by.own_view(heard.map(|c| c.view).max().unwrap_or(by.position.view))?;
 
         let mut changes: Vec<ViewChange> = self
             .changes
@@ -360,8 +374,14 @@ impl Composer {
             .cloned()
             .collect();
         changes.retain(|c| c.seat != by.seat);
-        changes.push(self.change(by, view, any(&self.stables, rng).cloned(), 3, rng));
-        while changes.len() > by.at.set.quorum() {
+        changes.push(self.view_change(
+            by,
+            view,
+            pick_random(&self.checkpoints, rng).cloned(),
+            3,
+            rng,
+        ));
+        while changes.len() > by.position.set.quorum() {
             changes.remove(rng.roll(changes.len() as u64) as usize);
         }
         changes.sort_by_key(|c| c.seat);
@@ -379,12 +399,12 @@ impl Composer {
     /// Builds a `Pqc` response: either a proposal with the adversary's votes, or a block paired
     /// with a randomly chosen commit certificate.
     fn pqc(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
-        let proposal = any(&self.proposals, rng)?.clone();
+        let proposal = pick_random(&self.proposals, rng)?.clone();
         let kinds = [VoteKind::Prepare, VoteKind::Commit];
         let votes: Vec<SignedVote> = kinds
-            .map(|kind| by.vote(kind, by.at.view, &proposal))
+            .map(|kind| by.vote(kind, by.position.view, &proposal))
             .to_vec();
-        let leads = by.at.set.primary(by.at.view) == by.seat;
+        let leads = by.position.set.primary(by.position.view) == by.seat;
         let proposed = votes.first().copied().filter(|_| leads);
         let mut entries = vec![PqcEntry {
             proposal,
@@ -393,8 +413,8 @@ impl Composer {
             votes,
         }];
 
-        if let Some((_, proof)) = any(&self.committed, rng)
-            && let Some((other, _)) = any(&self.committed, rng)
+        if let Some((_, proof)) = pick_random(&self.committed, rng)
+            && let Some((other, _)) = pick_random(&self.committed, rng)
         {
             let proposal = other.clone();
             let committed = Some(proof.clone());
@@ -413,10 +433,10 @@ impl Composer {
     }
 
     /// Builds a stale recovery response, with an old `NewView` or an old checkpoint.
-    fn answer(&self, rng: &mut Rng) -> Option<Message> {
-        let nonce = *any(&self.nonces, rng)?;
+    fn recovery_response(&self, rng: &mut Rng) -> Option<Message> {
+        let nonce = *pick_random(&self.nonces, rng)?;
         if rng.one_in(2) {
-            let new_view = any(&self.new_views, rng).cloned();
+            let new_view = pick_random(&self.new_views, rng).cloned();
             let epoch = new_view.as_ref().map_or(Epoch(0), |n| n.epoch);
             return Some(Message::Negotiated {
                 nonce,
@@ -425,7 +445,7 @@ impl Composer {
             });
         }
 
-        let stable = any(&self.stables, rng).cloned();
+        let stable = pick_random(&self.checkpoints, rng).cloned();
         Some(Message::Recovery {
             nonce,
             stable,

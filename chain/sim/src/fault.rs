@@ -58,7 +58,7 @@ impl fmt::Display for Fault {
 
 impl Fault {
     /// Formats faults as a comma-separated list, as `WMALL_ONLY` takes them.
-    pub fn list<'a>(faults: impl IntoIterator<Item = &'a Self>) -> String {
+    pub fn format_list<'a>(faults: impl IntoIterator<Item = &'a Self>) -> String {
         faults
             .into_iter()
             .map(Self::to_string)
@@ -67,7 +67,7 @@ impl Fault {
     }
 
     /// Parses a comma-separated list of faults, skipping invalid entries.
-    pub fn listed(list: &str) -> BTreeSet<Self> {
+    pub fn parse_list(list: &str) -> BTreeSet<Self> {
         list.split(',').filter_map(Self::parse).collect()
     }
 
@@ -91,7 +91,7 @@ pub struct Faults {
     only: Option<BTreeSet<Fault>>,
     counts: BTreeMap<(FaultKind, u32), u32>,
     /// The faults injected so far, if recording is on.
-    struck: Option<Vec<Fault>>,
+    injected: Option<Vec<Fault>>,
 }
 
 impl Faults {
@@ -101,9 +101,9 @@ impl Faults {
     }
 
     /// Injects every fault, and records them.
-    pub fn remembered() -> Self {
+    pub fn recording() -> Self {
         Self {
-            struck: Some(Vec::new()),
+            injected: Some(Vec::new()),
             ..Self::default()
         }
     }
@@ -112,12 +112,12 @@ impl Faults {
     pub fn only(these: BTreeSet<Fault>) -> Self {
         Self {
             only: Some(these),
-            ..Self::remembered()
+            ..Self::recording()
         }
     }
 
     /// Counts a fault that the seed generated at `place`, and returns whether to inject it.
-    pub fn strikes(&mut self, kind: FaultKind, place: usize) -> bool {
+    pub fn should_inject(&mut self, kind: FaultKind, place: usize) -> bool {
         let place = place as u32;
         let count = self.counts.entry((kind, place)).or_default();
         let fault = Fault {
@@ -128,14 +128,14 @@ impl Faults {
         *count += 1;
 
         let happens = self.only.as_ref().is_none_or(|only| only.contains(&fault));
-        if happens && let Some(struck) = &mut self.struck {
+        if happens && let Some(struck) = &mut self.injected {
             struck.push(fault);
         }
         happens
     }
 
     /// Returns the recorded faults.
-    pub fn into_struck(self) -> Vec<Fault> {
-        self.struck.unwrap_or_default()
+    pub fn into_injected(self) -> Vec<Fault> {
+        self.injected.unwrap_or_default()
     }
 }

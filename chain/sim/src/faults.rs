@@ -12,14 +12,14 @@ use crate::world::{Event, World, chaos_ms};
 
 impl World {
     /// Submits client requests to a random validator.
-    pub(super) fn client(&mut self) {
-        let mut rng = self.streams.once(Stream::Client);
+    pub(super) fn submit_client_requests(&mut self) {
+        let mut rng = self.streams.fork(Stream::Client);
         let index = rng.roll(self.report.size as u64) as usize;
         let count = 1 + rng.roll(4);
-        let numbers: Vec<u64> = (0..count).map(|i| self.requests + i).collect();
-        self.requests += count;
+        let numbers: Vec<u64> = (0..count).map(|i| self.next_request + i).collect();
+        self.next_request += count;
 
-        if self.nodes[index].replica.is_some() && self.faults.strikes(FaultKind::Request, 0) {
+        if self.nodes[index].replica.is_some() && self.faults.should_inject(FaultKind::Request, 0) {
             let mut requests: Vec<Request> = numbers.iter().map(|n| Request::Plain(*n)).collect();
             if self.mix.changes && rng.one_in(12) {
                 let seat = rng.roll(self.report.size as u64) as u16;
@@ -33,15 +33,15 @@ impl World {
             // Slow down with more validators, since each block takes more messages.
             let pause = 20 + self.streams.of(Stream::Client).roll(self.mix.pause_ms);
             let ms = pause * (1 + self.report.size as u64 / 6);
-            self.later(ms, Event::Client);
+            self.schedule_after(ms, Event::Client);
         }
     }
 
     /// Injects a random fault: crashes nodes, starts or ends a partition, or changes the audiences
     /// of the twins.
-    pub(super) fn fault(&mut self) {
-        let mut rng = self.streams.once(Stream::Fault);
-        if self.healed || !self.faults.strikes(FaultKind::Break, 0) {
+    pub(super) fn inject_fault(&mut self) {
+        let mut rng = self.streams.fork(Stream::Fault);
+        if self.healed || !self.faults.should_inject(FaultKind::Break, 0) {
             return;
         }
         if self.has_twins() && rng.one_in(2) {
@@ -62,19 +62,19 @@ impl World {
             } {
                 // Crash either during the next sync, or right now.
                 if !all && self.mix.sync_ms > 0 && rng.one_in(2) {
-                    self.nodes[index].doomed = true;
+                    self.nodes[index].crashes_in_next_sync = true;
                 } else {
                     self.crash(index, &mut rng);
                 }
             }
         } else {
             let halves = (0..self.nodes.len()).map(|_| rng.one_in(2)).collect();
-            self.parted = if self.parted.is_some() {
+            self.partition = if self.partition.is_some() {
                 None
             } else {
                 Some(halves)
             };
-            self.report[Count::Partitions] += u64::from(self.parted.is_some());
+            self.report[Count::Partitions] += u64::from(self.partition.is_some());
         }
     }
 
@@ -86,11 +86,11 @@ impl World {
 
         self.report[Count::Crashes] += 1;
         // A prefix of the unsynced records may survive the crash.
-        let torn = rng.roll(self.nodes[index].unsynced.len() as u64 + 1) as usize;
-        self.report[Count::Torn] += u64::from(torn < self.nodes[index].unsynced.len());
-        for record in self.nodes[index].crash(torn) {
+        let surviving = rng.roll(self.nodes[index].unsynced.len() as u64 + 1) as usize;
+        self.report[Count::Torn] += u64::from(surviving < self.nodes[index].unsynced.len());
+        for record in self.nodes[index].crash(surviving) {
             if let Some(spec) = &mut self.spec {
-                spec.keeps(index, &record);
+                spec.on_persisted(index, &record);
             }
         }
         self.trace(|| format!("{index} crashes"));
@@ -99,18 +99,19 @@ impl World {
         // operator.
         let set = &self.genesis.0;
         let seats = 0..self.report.size;
-        let faulty = self.nodes[seats].iter().filter(|n| n.byzantine).count() + self.silent.len();
-        let forgets = self.mix.amnesia && faulty < set.faulty() && rng.one_in(2);
-        if forgets && index < self.report.size && !self.silent.contains(&index) {
+        let faulty =
+            self.nodes[seats].iter().filter(|n| n.byzantine).count() + self.awaiting_rejoin.len();
+        let loses_disk = self.mix.amnesia && faulty < set.faulty() && rng.one_in(2);
+        if loses_disk && index < self.report.size && !self.awaiting_rejoin.contains(&index) {
             let (set, ledger) = self.genesis.clone();
             let nonce = Nonce(rng.any());
-            self.nodes[index].forget(&set, ledger, nonce);
-            self.silent.insert(index);
+            self.nodes[index].wipe_disk(&set, ledger, nonce);
+            self.awaiting_rejoin.insert(index);
             self.report[Count::Forgotten] += 1;
         }
 
         let ms = rng.roll(4_000);
-        self.later(ms, Event::Restart { node: index });
+        self.schedule_after(ms, Event::Restart { node: index });
     }
 
     /// Archives the chain up to the highest stable checkpoint unless the archive stalls, and notifies all
@@ -125,7 +126,7 @@ impl World {
 
         let holds_up =
             !self.healed && self.streams.of(Stream::Archive).roll(100) < self.mix.archive;
-        let holds_up = holds_up && self.faults.strikes(FaultKind::Hold, 0);
+        let holds_up = holds_up && self.faults.should_inject(FaultKind::Hold, 0);
         self.report[Count::Held] += u64::from(holds_up);
         if !holds_up {
             self.archive_up_to = self.archive_up_to.max(stable);
@@ -138,23 +139,23 @@ impl World {
             }
         }
 
-        self.later(300, Event::Archive);
+        self.schedule_after(300, Event::Archive);
     }
 
     /// Heals the network and restarts all nodes; only the adversaries keep misbehaving. Every batch that a
     /// correct validator holds at this point must eventually be executed.
     pub(super) fn heal(&mut self) {
         self.healed = true;
-        self.parted = None;
+        self.partition = None;
         for index in 0..self.nodes.len() {
             if self.nodes[index].replica.is_none() {
-                self.begin(index);
+                self.start_node(index);
             }
         }
 
         for node in self.nodes.iter_mut().filter(|n| !n.byzantine) {
             let held: Vec<_> = node.batches.values().cloned().collect();
-            held.iter().for_each(|batch| node.takes(batch));
+            held.iter().for_each(|batch| node.track_requests(batch));
         }
     }
 }

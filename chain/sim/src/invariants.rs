@@ -14,7 +14,7 @@ use crate::node::Node;
 type VoteSlot = (PublicKey, u64, VoteKind, u64, u64);
 
 /// The invariant checker.
-pub struct Watch {
+pub struct InvariantChecker {
     checker: &'static dyn Checker,
     /// Digest of the block executed at each sequence.
     blocks: BTreeMap<Sequence, Digest>,
@@ -28,7 +28,7 @@ pub struct Watch {
     pub violation: Option<String>,
 }
 
-impl Watch {
+impl InvariantChecker {
     /// Creates a checker with no history.
     pub fn new(checker: &'static dyn Checker) -> Self {
         let (blocks, states, votes, epochs) = Default::default();
@@ -51,16 +51,16 @@ impl Watch {
 
     /// Checks a message from a correct validator: it must not equivocate, and may propose only batches that
     /// it has stored.
-    pub fn sent(&mut self, node: &Node, message: &Message) {
-        self.promised(node, message);
+    pub fn check_sent(&mut self, node: &Node, message: &Message) {
+        self.check_persisted(node, message);
         match message {
             Message::PrePrepare { vote, .. } | Message::Prepare(vote) | Message::Commit(vote) => {
-                self.voted(node, vote);
+                self.check_no_equivocation(node, vote);
             }
-            Message::Checkpoint { vote, .. } => self.voted(node, vote),
+            Message::Checkpoint { vote, .. } => self.check_no_equivocation(node, vote),
             Message::Pqc(entries) => {
                 for vote in entries.iter().flat_map(|entry| &entry.votes) {
-                    self.voted(node, vote);
+                    self.check_no_equivocation(node, vote);
                 }
             }
             _ => {}
@@ -81,9 +81,9 @@ impl Watch {
     }
 
     /// Checks that a vote or view is on disk before it is sent.
-    fn promised(&mut self, node: &Node, message: &Message) {
+    fn check_persisted(&mut self, node: &Node, message: &Message) {
         let disk = &node.disk;
-        let kept = |vote: &wmall_rbft::Vote, found: Option<&SignedVote>| {
+        let is_persisted = |vote: &wmall_rbft::Vote, found: Option<&SignedVote>| {
             let past = vote.epoch < disk.set.epoch() || vote.sequence <= disk.stable_sequence();
             past || found.is_some_and(|f| f.vote == *vote || f.vote.view > vote.view)
         };
@@ -100,14 +100,14 @@ impl Watch {
                         node.index
                     ));
                 }
-                kept(&vote.vote, accepted(vote))
+                is_persisted(&vote.vote, accepted(vote))
             }
-            Message::Commit(vote) => kept(&vote.vote, prepared(vote)),
+            Message::Commit(vote) => is_persisted(&vote.vote, prepared(vote)),
             // A validator that lost its vote log may learn its old votes from peers, and relay them.
             Message::Pqc(_) if disk.amnesia.is_some() => true,
             Message::Pqc(entries) => entries.iter().flat_map(|entry| &entry.votes).all(|vote| {
                 let prepare = vote.vote.kind == VoteKind::Prepare;
-                kept(
+                is_persisted(
                     &vote.vote,
                     if prepare {
                         accepted(vote)
@@ -134,21 +134,21 @@ impl Watch {
         }
     }
 
-    fn voted(&mut self, node: &Node, vote: &SignedVote) {
+    fn check_no_equivocation(&mut self, node: &Node, vote: &SignedVote) {
         let v = vote.vote;
-        let place = (node.key, v.epoch.0, v.kind, v.view.0, v.sequence.0);
-        let first = *self.votes.entry(place).or_insert(v.digest);
+        let slot = (node.key, v.epoch.0, v.kind, v.view.0, v.sequence.0);
+        let first = *self.votes.entry(slot).or_insert(v.digest);
         if first != v.digest {
             self.fail(format!(
                 "node {} cast conflicting {:?} votes at {:?}",
-                node.index, v.kind, place
+                node.index, v.kind, slot
             ));
         }
     }
 
     /// Checks that execution stays within the bound above the real archived height, whatever adversaries
     /// report.
-    pub fn within_the_archive(&mut self, node: usize, sequence: Sequence, bound: u64) {
+    pub fn check_archive_bound(&mut self, node: usize, sequence: Sequence, bound: u64) {
         if sequence.0 > bound {
             self.fail(format!(
                 "node {node} executed block {sequence}, beyond the archive bound at {bound}"
@@ -158,7 +158,7 @@ impl Watch {
 
     /// Checks a block that a correct validator executes: agreement, stored batches and a valid commit
     /// certificate.
-    pub fn executes(
+    pub fn check_executed(
         &mut self,
         node: &Node,
         block: &Committed,
@@ -215,7 +215,7 @@ impl Watch {
     }
 
     /// Checks that correct validators agree on the state after `sequence`.
-    pub fn has_state(&mut self, node: usize, sequence: Sequence, state: Digest) {
+    pub fn check_state(&mut self, node: usize, sequence: Sequence, state: Digest) {
         let first = *self.states.entry(sequence).or_insert(state);
         if first != state {
             self.fail(format!(
@@ -225,7 +225,7 @@ impl Watch {
     }
 
     /// Checks that correct validators agree on the validator set of a new epoch.
-    pub fn begins(&mut self, node: usize, set: &ValidatorSet) {
+    pub fn check_new_epoch(&mut self, node: usize, set: &ValidatorSet) {
         let first = *self.epochs.entry(set.epoch().0).or_insert(set.digest());
         if first != set.digest() {
             self.fail(format!(
@@ -237,16 +237,16 @@ impl Watch {
 
     /// Checks a correct validator after each step: its view never decreases, and its execution and memory
     /// stay within bounds.
-    pub fn stepped(&mut self, node: &mut Node, window: u64, bound: usize) {
+    pub fn check_step(&mut self, node: &mut Node, window: u64, bound: usize) {
         let Some(replica) = &node.replica else { return };
         let place = (replica.epoch().0, replica.view().0);
-        if place < node.highest {
+        if place < node.highest_view {
             self.fail(format!(
                 "node {} went back from (epoch, view) {:?} to {place:?}",
-                node.index, node.highest
+                node.index, node.highest_view
             ));
         }
-        node.highest = place;
+        node.highest_view = place;
 
         if replica.executed().0 > replica.stable().0 + window {
             self.fail(format!(
@@ -256,8 +256,8 @@ impl Watch {
         }
 
         // The window, a checkpoint for each block in it, and one checkpoint per validator beyond it.
-        let log = 2 * window as usize + 4 + replica.set().size();
-        if replica.log_size() > log {
+        let max_log_size = 2 * window as usize + 4 + replica.set().size();
+        if replica.log_size() > max_log_size {
             self.fail(format!(
                 "node {} holds votes for {} sequences, above the memory bound",
                 node.index,

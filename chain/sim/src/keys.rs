@@ -8,7 +8,7 @@ use crate::stub::{StubChecker, StubSigner};
 
 /// The signature scheme of a world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keys {
+pub enum SignatureScheme {
     /// Fast fake signatures.
     Stub,
     /// Real ed25519 signatures.
@@ -21,7 +21,7 @@ fn secret(n: usize) -> SigningKey {
     SigningKey::from(seed)
 }
 
-impl Keys {
+impl SignatureScheme {
     /// Returns the public key of node `n`.
     pub fn key(self, n: usize) -> PublicKey {
         match self {

@@ -102,7 +102,7 @@ impl Ledger {
     }
 
     /// Returns the last sequence of the epoch, if a change is pending.
-    fn end(&self) -> Option<u64> {
+    fn epoch_end(&self) -> Option<u64> {
         Some(self.config.epoch_end(self.change.as_ref()?.asked()).0)
     }
 
@@ -132,7 +132,7 @@ impl Ledger {
             "blocks must be executed in order"
         );
 
-        if self.end().is_some_and(|end| sequence.0 > end)
+        if self.epoch_end().is_some_and(|end| sequence.0 > end)
             && let Some(change) = self.change.take()
         {
             self.keys = change.keys().to_vec();
@@ -144,7 +144,7 @@ impl Ledger {
         hasher.update(&digest.0);
         for batch in &block.proposal.batches {
             for request in decode(&batches[batch].payload) {
-                self.one(sequence, request);
+                self.apply_request(sequence, request);
             }
         }
 
@@ -153,7 +153,7 @@ impl Ledger {
         self.digest = Digest(*hasher.finalize().as_bytes());
     }
 
-    fn one(&mut self, asked: Sequence, request: Request) {
+    fn apply_request(&mut self, sequence: Sequence, request: Request) {
         let keys = self.keys.clone();
         match request {
             Request::Plain(n) => drop(self.done.insert(n)),
@@ -165,12 +165,12 @@ impl Ledger {
                     && let Some(place) = keys.get_mut(usize::from(seat))
                 {
                     *place = key;
-                    self.change = Some(SetChange::new(asked, keys, Vec::new()).unwrap());
+                    self.change = Some(SetChange::new(sequence, keys, Vec::new()).unwrap());
                 }
             }
             Request::Rejoin(key, nonce) => {
                 if keys.contains(&key) {
-                    self.change = Some(SetChange::new(asked, keys, vec![(key, nonce)]).unwrap());
+                    self.change = Some(SetChange::new(sequence, keys, vec![(key, nonce)]).unwrap());
                 }
             }
         }

@@ -22,13 +22,13 @@ mod stub;
 mod twins;
 mod world;
 
-pub use arbitrary::{Any, Believes};
+pub use arbitrary::{AcceptAllChecker, MessageGenerator};
 pub use fault::{Fault, FaultKind};
-pub use keys::Keys;
+pub use keys::SignatureScheme;
 pub use report::{Count, Report};
 pub use rng::Rng;
-pub use shrink::{Shrunk, shrink};
+pub use shrink::{ShrunkFailure, shrink};
 pub use spec::Spec;
-pub use storm::Stormed;
+pub use storm::FuzzedReplica;
 pub use stub::{StubChecker, StubSigner};
 pub use world::{Run, SIZES, run, run_with};

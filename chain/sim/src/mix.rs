@@ -15,11 +15,11 @@ const SELECTIVELY_DROPPED: [&[&str]; 8] = [
 ];
 /// Fault settings drawn from a seed.
 #[derive(Debug, Clone, Copy)]
-pub struct Mix {
+pub struct FaultMix {
     /// One in this many messages is lost. 0 disables loss.
     pub loss: u64,
     /// Message types that are dropped two times out of three.
-    pub hushed: &'static [&'static str],
+    pub dropped_kinds: &'static [&'static str],
     /// One in this many messages is duplicated. 0 disables duplication.
     pub repeat: u64,
     /// Maximum message delay in milliseconds.
@@ -47,12 +47,12 @@ pub struct Mix {
     pub skew_ms: u64,
 }
 
-impl Mix {
+impl FaultMix {
     /// Draws the settings for a world of `size` validators.
     pub fn draw(size: usize, rng: &mut Rng) -> Self {
         Self {
             loss: if rng.one_in(3) { 0 } else { 5 + rng.roll(60) },
-            hushed: if rng.one_in(2) {
+            dropped_kinds: if rng.one_in(2) {
                 rng.pick(&SELECTIVELY_DROPPED)
             } else {
                 &[]

@@ -7,7 +7,7 @@ use wmall_rbft::{
     Rbft, Record, Sequence, Signer, Time, ValidatorSet, ValidatorSets,
 };
 
-use crate::keys::Keys;
+use crate::keys::SignatureScheme;
 use crate::ledger::{Ledger, Request, decode};
 
 /// One simulated node.
@@ -17,17 +17,17 @@ pub struct Node {
     /// The node's public key. Twins share one.
     pub key: PublicKey,
     /// The signature scheme and key number from which the node's signer is derived.
-    pub(super) seal: (Keys, usize),
+    pub(super) key_source: (SignatureScheme, usize),
     /// Whether an adversary controls the node.
     pub byzantine: bool,
     /// The consensus core, or `None` while the node is down.
     pub replica: Option<Rbft>,
     /// Whether the node will crash during its next sync.
-    pub doomed: bool,
+    pub crashes_in_next_sync: bool,
     /// Incarnation number, incremented by each crash so that stale events are ignored.
-    pub life: u64,
+    pub incarnation: u64,
     /// The validator set from which the node's log is replayed.
-    pub first: ValidatorSet,
+    pub initial_set: ValidatorSet,
     /// State rebuilt from the synced records.
     pub disk: Durable,
     /// Records that are written but not yet synced.
@@ -49,40 +49,40 @@ pub struct Node {
     /// Virtual time at which the node's last block execution finishes.
     pub executed_at: u64,
     /// Nonce of the node's last recovery request.
-    pub asked: Option<Nonce>,
+    pub request_nonce: Option<Nonce>,
     /// Checkpoint whose state the node is fetching.
     pub fetching: Option<Sequence>,
     /// Whether the node has restarted after a crash and is still recovering.
-    pub recovers: bool,
+    pub is_recovering: bool,
     /// Time of the node's next tick.
     pub tick_at: Option<Time>,
     /// Requests that the node has stored, and that must eventually be executed.
-    pub taken: BTreeSet<u64>,
+    pub accepted_requests: BTreeSet<u64>,
     /// Initial clock offset in milliseconds.
     pub ahead_ms: u64,
     /// Speed of the node's clock, in thousandths of the virtual clock's speed.
-    pub rate: u64,
+    pub clock_rate: u64,
     /// Highest epoch and view reached in this incarnation, or persisted by an earlier one.
-    pub highest: (u64, u64),
+    pub highest_view: (u64, u64),
 }
 
 impl Node {
     /// Creates a stopped node with an empty disk.
     pub fn new(
         index: usize,
-        (keys, number): (Keys, usize),
+        (keys, number): (SignatureScheme, usize),
         set: &ValidatorSet,
         ledger: Ledger,
     ) -> Self {
         Self {
             index,
             key: keys.key(number),
-            seal: (keys, number),
+            key_source: (keys, number),
             byzantine: false,
             replica: None,
-            doomed: false,
-            life: 0,
-            first: set.clone(),
+            crashes_in_next_sync: false,
+            incarnation: 0,
+            initial_set: set.clone(),
             disk: Durable::new(set.clone()),
             unsynced: Vec::new(),
             syncing: 0,
@@ -93,19 +93,19 @@ impl Node {
             ledger,
             sets: ValidatorSets::of(set.clone()),
             executed_at: 0,
-            asked: None,
+            request_nonce: None,
             fetching: None,
-            recovers: false,
+            is_recovering: false,
             tick_at: None,
-            taken: BTreeSet::new(),
+            accepted_requests: BTreeSet::new(),
             ahead_ms: 0,
-            rate: 1000,
-            highest: (0, 0),
+            clock_rate: 1000,
+            highest_view: (0, 0),
         }
     }
 
     /// Starts a replica from the node's disk, with the ledger at the stable checkpoint.
-    pub fn begin(
+    pub fn start_replica(
         &mut self,
         chain: ChainId,
         config: Config,
@@ -142,7 +142,7 @@ impl Node {
     }
 
     /// Records that the requests in a batch must eventually be executed.
-    pub fn takes(&mut self, batch: &Batch) {
+    pub fn track_requests(&mut self, batch: &Batch) {
         let plain = |request| {
             if let Request::Plain(n) = request {
                 Some(n)
@@ -150,18 +150,18 @@ impl Node {
                 None
             }
         };
-        self.taken
+        self.accepted_requests
             .extend(decode(&batch.payload).into_iter().filter_map(plain));
     }
 
     /// Returns a signer for this node's key.
     pub fn signer(&self) -> Box<dyn Signer> {
-        let (keys, number) = self.seal;
+        let (keys, number) = self.key_source;
         keys.signer(number)
     }
 
     /// Returns the stored batches whose requests have all been executed.
-    pub fn done(&self) -> Vec<Digest> {
+    pub fn executed_batches(&self) -> Vec<Digest> {
         self.batches
             .iter()
             .filter(|(_, b)| self.ledger.has_all_of(b))
@@ -172,13 +172,13 @@ impl Node {
     /// Crashes the node. Only the first `torn` unsynced records survive, and are returned.
     pub fn crash(&mut self, torn: usize) -> Vec<Record> {
         self.replica = None;
-        self.life += 1;
+        self.incarnation += 1;
         self.unsynced.truncate(torn);
         let kept = std::mem::take(&mut self.unsynced);
         kept.iter().for_each(|record| self.disk.apply(record));
 
         // Compacting the log, then encoding and replaying it, must give the same state.
-        let mut compacted = Durable::new(self.first.clone());
+        let mut compacted = Durable::new(self.initial_set.clone());
         for record in self.disk.records() {
             let read = Record::decode(&record.encode()).expect("an encoded record should decode");
             compacted.apply(&read);
@@ -194,19 +194,19 @@ impl Node {
         self.tick_at = None;
         self.fetching = None;
         // No peer has learned of the records that were lost.
-        self.highest = (self.disk.set.epoch().0, self.disk.view.0);
+        self.highest_view = (self.disk.set.epoch().0, self.disk.view.0);
         kept
     }
 
     /// Wipes the node's disk, and marks it as having lost its vote log.
-    pub fn forget(&mut self, set: &ValidatorSet, ledger: Ledger, nonce: Nonce) {
-        self.first = set.clone();
+    pub fn wipe_disk(&mut self, set: &ValidatorSet, ledger: Ledger, nonce: Nonce) {
+        self.initial_set = set.clone();
         self.disk = Durable::new(set.clone());
         self.disk.apply(&Record::Amnesia(nonce));
         self.batches.clear();
         self.snapshots = BTreeMap::from([(Sequence(0), ledger)]);
         self.sets = ValidatorSets::of(set.clone());
-        self.taken.clear();
-        self.highest = (0, 0);
+        self.accepted_requests.clear();
+        self.highest_view = (0, 0);
     }
 }

@@ -167,7 +167,7 @@ impl Report {
     }
 
     /// Describes each counter that is below its required minimum.
-    pub fn below_the_floor(&self) -> Vec<String> {
+    pub fn shortfalls(&self) -> Vec<String> {
         let below = Count::ALL
             .iter()
             .filter(|count| self[**count] < count.floor());

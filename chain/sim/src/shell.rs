@@ -3,7 +3,7 @@
 
 use wmall_rbft::{Batch, Certificate, Committed, Digest, Input, Message, Output, Record, To};
 
-use crate::adversary::Standpoint;
+use crate::adversary::ValidatorPosition;
 use crate::fault::FaultKind;
 use crate::ledger::{Ledger, Request, encode};
 use crate::node::Node;
@@ -31,10 +31,10 @@ impl World {
         });
 
         let prepared = matches!(record, Record::Prepared { .. });
-        if prepared && !self.healed && self.now >= self.cut.1 {
-            let mut rng = self.streams.once(Stream::Node(index));
-            if rng.one_in(self.mix.cuts) && self.faults.strikes(FaultKind::Cut, index) {
-                self.cut = (index, self.now + 200 + rng.roll(4_000));
+        if prepared && !self.healed && self.now >= self.isolated.1 {
+            let mut rng = self.streams.fork(Stream::Node(index));
+            if rng.one_in(self.mix.cuts) && self.faults.should_inject(FaultKind::Cut, index) {
+                self.isolated = (index, self.now + 200 + rng.roll(4_000));
                 self.report[Count::Cuts] += 1;
             }
         }
@@ -51,10 +51,10 @@ impl World {
         }
 
         node.syncing = node.unsynced.len();
-        let life = node.life;
-        let doomed = std::mem::take(&mut node.doomed);
+        let life = node.incarnation;
+        let doomed = std::mem::take(&mut node.crashes_in_next_sync);
 
-        let mut rng = self.streams.once(Stream::Node(index));
+        let mut rng = self.streams.fork(Stream::Node(index));
         let ms = if self.mix.sync_ms == 0 {
             0
         } else {
@@ -63,15 +63,15 @@ impl World {
         self.report[Count::SlowSyncs] += u64::from(ms > self.mix.delay_ms);
 
         if doomed {
-            let amid = rng.roll(ms + 1);
-            self.later(amid, Event::Crash { node: index, life });
+            let crash_after_ms = rng.roll(ms + 1);
+            self.schedule_after(crash_after_ms, Event::Crash { node: index, life });
         }
-        self.later(ms, Event::Synced { node: index, life });
+        self.schedule_after(ms, Event::Synced { node: index, life });
     }
 
     /// Completes a sync: makes the covered records durable, and performs the outputs that waited
     /// for them.
-    pub(super) fn synced(&mut self, index: usize) {
+    pub(super) fn on_synced(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         let covered = std::mem::take(&mut node.syncing);
         node.outbox.synced(covered as u64);
@@ -79,7 +79,7 @@ impl World {
         for record in node.unsynced.drain(..covered) {
             node.disk.apply(&record);
             if let Some(spec) = self.spec.as_mut().filter(|_| !node.byzantine) {
-                spec.keeps(index, &record);
+                spec.on_persisted(index, &record);
             }
             if let Record::Stable(_) = record {
                 self.report[Count::Checkpoints] += 1;
@@ -118,8 +118,8 @@ impl World {
                     .streams
                     .of(Stream::Node(index))
                     .roll(self.mix.sync_ms + 2);
-                let life = self.nodes[index].life;
-                self.later(
+                let life = self.nodes[index].incarnation;
+                self.schedule_after(
                     ms,
                     Event::BatchSynced {
                         node: index,
@@ -140,17 +140,17 @@ impl World {
                 if node.fetching.replace(certificate.vote.sequence)
                     != Some(certificate.vote.sequence)
                 {
-                    self.look_for_state(index, certificate);
+                    self.schedule_state_transfer(index, certificate);
                 }
             }
             Output::Rejoin(nonce) => {
                 let key = self.nodes[index].key;
-                self.requests += 1;
+                self.next_request += 1;
                 self.submit(
                     index,
                     &[
                         Request::Rejoin(key, nonce),
-                        Request::Plain(self.requests - 1),
+                        Request::Plain(self.next_request - 1),
                     ],
                 );
             }
@@ -158,19 +158,19 @@ impl World {
                 self.report[Count::Evidence] += 1;
                 // Use the epoch of the vote, since a new epoch may have started by now.
                 let set = self.nodes[index].sets.get(evidence.first.vote.epoch);
-                let equivocators = set.and_then(|set| set.key(evidence.seat).copied());
-                let guilty = equivocators
+                let accused_key = set.and_then(|set| set.key(evidence.seat).copied());
+                let guilty = accused_key
                     .and_then(|key| self.by_key.get(&key))
                     .is_some_and(|n| self.nodes[*n].byzantine);
                 if !guilty && !self.nodes[index].byzantine {
-                    self.watch.fail(format!(
+                    self.invariants.fail(format!(
                         "node {index} accused a correct validator: {evidence:?}"
                     ));
                 }
             }
             Output::Diverged { sequence, .. } => {
                 if !self.nodes[index].byzantine {
-                    self.watch.fail(format!(
+                    self.invariants.fail(format!(
                         "node {index} diverged from the quorum's state at sequence {sequence}"
                     ));
                 }
@@ -178,11 +178,13 @@ impl World {
             Output::Epoch(set) => {
                 self.report[Count::Epochs] += 1;
                 if !self.nodes[index].byzantine {
-                    self.watch.begins(index, &set);
+                    self.invariants.check_new_epoch(index, &set);
                 }
                 self.nodes[index].sets.insert(set);
                 let replica = self.nodes[index].replica.as_ref();
-                if replica.is_some_and(wmall_rbft::Rbft::takes_part) && self.silent.remove(&index) {
+                if replica.is_some_and(wmall_rbft::Rbft::takes_part)
+                    && self.awaiting_rejoin.remove(&index)
+                {
                     self.report[Count::Rejoins] += 1;
                 }
             }
@@ -206,7 +208,7 @@ impl World {
         }
         if block.proposal.sequence != node.ledger.sequence.next() {
             if !node.byzantine {
-                self.watch.fail(format!(
+                self.invariants.fail(format!(
                     "node {index} executed block {} out of order",
                     block.proposal.sequence
                 ));
@@ -216,7 +218,7 @@ impl World {
 
         let correct = !node.byzantine;
         if let Some(batch) = self.find_forged_batch(index, block).filter(|_| correct) {
-            self.watch.fail(format!(
+            self.invariants.fail(format!(
                 "node {index} executed a batch that its origin never created: {batch:?}"
             ));
         }
@@ -224,20 +226,21 @@ impl World {
         let node = &mut self.nodes[index];
         if correct {
             let bound = self.archive_up_to + self.config.archive_bound;
-            self.watch
-                .within_the_archive(index, block.proposal.sequence, bound);
-            self.watch.executes(node, block, &self.chain, &node.batches);
+            self.invariants
+                .check_archive_bound(index, block.proposal.sequence, bound);
+            self.invariants
+                .check_executed(node, block, &self.chain, &node.batches);
             if let Some(spec) = &mut self.spec {
-                spec.executes(index, block);
+                spec.on_executed(index, block);
             }
         }
 
-        let there = block
+        let has_all_batches = block
             .proposal
             .batches
             .iter()
             .all(|digest| node.batches.contains_key(digest));
-        if !there {
+        if !has_all_batches {
             return;
         }
 
@@ -269,10 +272,10 @@ impl World {
         }
 
         if !node.byzantine {
-            self.watch.has_state(index, sequence, state);
+            self.invariants.check_state(index, sequence, state);
         }
 
-        let done = node.done();
+        let done = node.executed_batches();
         let input = Input::Executed {
             sequence,
             state,
@@ -290,8 +293,8 @@ impl World {
         let node = &mut self.nodes[index];
         node.executed_at = node.executed_at.max(self.now) + ms;
         let at = node.executed_at;
-        let life = node.life;
-        self.at(
+        let life = node.incarnation;
+        self.schedule_at(
             at,
             Event::Executed {
                 node: index,
@@ -309,21 +312,23 @@ impl World {
             .batches
             .iter()
             .filter_map(|digest| self.nodes[index].batches.get(digest));
-        let made = |batch: &Batch| {
-            let lies = self
+        let is_genuine = |batch: &Batch| {
+            let is_byzantine = self
                 .by_key
                 .get(&batch.origin)
                 .is_some_and(|n| self.nodes[*n].byzantine);
-            lies || self.made.contains(&batch.digest())
+            is_byzantine || self.created_batches.contains(&batch.digest())
         };
-        held.filter(|batch| !made(batch)).map(Batch::digest).next()
+        held.filter(|batch| !is_genuine(batch))
+            .map(Batch::digest)
+            .next()
     }
 
     /// Schedules an attempt to fetch the state of a checkpoint, after a random delay.
-    fn look_for_state(&mut self, index: usize, certificate: Certificate) {
+    fn schedule_state_transfer(&mut self, index: usize, certificate: Certificate) {
         let ms = 5 + self.streams.of(Stream::Node(index)).roll(200);
-        let life = self.nodes[index].life;
-        self.later(
+        let life = self.nodes[index].incarnation;
+        self.schedule_after(
             ms,
             Event::Update {
                 node: index,
@@ -335,16 +340,17 @@ impl World {
 
     /// Fetches a checkpoint's state from the archive, or from a reachable peer that has it or claims to.
     /// Rejects a state with the wrong digest.
-    fn ask_for_state(&mut self, index: usize, certificate: &Certificate) -> Option<Ledger> {
+    fn fetch_state(&mut self, index: usize, certificate: &Certificate) -> Option<Ledger> {
         let wanted = (certificate.vote.sequence, certificate.vote.digest);
-        let apart = |n: usize| {
-            self.parted
+        let is_partitioned = |n: usize| {
+            self.partition
                 .as_ref()
                 .is_some_and(|halves| halves[n] != halves[index])
         };
         let has = |n: &Node| n.byzantine || n.snapshots.contains_key(&wanted.0);
-        let within_reach =
-            |n: &&Node| n.index != index && n.replica.is_some() && !apart(n.index) && has(n);
+        let within_reach = |n: &&Node| {
+            n.index != index && n.replica.is_some() && !is_partitioned(n.index) && has(n)
+        };
 
         let mut sources: Vec<Option<usize>> = self
             .nodes
@@ -364,7 +370,7 @@ impl World {
         };
 
         let mut state = self.nodes[peer].snapshots.get(&wanted.0);
-        if self.nodes[peer].byzantine && self.faults.strikes(FaultKind::Lie, peer) {
+        if self.nodes[peer].byzantine && self.faults.should_inject(FaultKind::Lie, peer) {
             // The adversary passes off its newest state as the requested one.
             state = self.nodes[peer].snapshots.values().next_back();
             self.report[Count::LiedAboutState] += 1;
@@ -375,13 +381,13 @@ impl World {
     }
 
     /// Fetches and installs the state of a checkpoint. Schedules a retry if the fetch fails.
-    pub(super) fn update(&mut self, index: usize, certificate: &Certificate) {
+    pub(super) fn try_state_transfer(&mut self, index: usize, certificate: &Certificate) {
         let sequence = certificate.vote.sequence;
         if self.nodes[index].fetching != Some(sequence) {
             return;
         }
-        let Some(state) = self.ask_for_state(index, certificate) else {
-            return self.look_for_state(index, certificate.clone());
+        let Some(state) = self.fetch_state(index, certificate) else {
+            return self.schedule_state_transfer(index, certificate.clone());
         };
 
         self.report[Count::Updates] += 1;
@@ -392,11 +398,11 @@ impl World {
         }
         node.snapshots.insert(sequence, state.clone());
         if let Some(spec) = self.spec.as_mut().filter(|_| !node.byzantine) {
-            spec.updates(index, sequence);
+            spec.on_state_transfer(index, sequence);
         }
 
         let change = state.change;
-        let done = node.done();
+        let done = node.executed_batches();
         self.step(
             index,
             Input::StateSynced {
@@ -409,14 +415,14 @@ impl World {
 
     pub(super) fn send(&mut self, from: usize, to: To, message: Message) {
         if let Message::Negotiate { nonce, .. } | Message::RecoveryInit { nonce, .. } = &message {
-            self.nodes[from].asked = Some(*nonce);
+            self.nodes[from].request_nonce = Some(*nonce);
         }
 
         let node = &self.nodes[from];
         if !node.byzantine {
-            self.watch.sent(node, &message);
+            self.invariants.check_sent(node, &message);
             if let Some(spec) = &mut self.spec {
-                spec.says(from, &message);
+                spec.on_sent(from, &message);
             }
         }
 
@@ -437,7 +443,7 @@ impl World {
         };
 
         for receiver in receivers {
-            for message in self.said(from, receiver, &message) {
+            for message in self.outgoing_messages(from, receiver, &message) {
                 self.transmit(from, receiver, message);
             }
         }
@@ -445,16 +451,16 @@ impl World {
 
     /// Returns the messages that a node really sends: the original message, unless the node is an
     /// adversary.
-    fn said(&mut self, from: usize, to: usize, message: &Message) -> Vec<Message> {
+    fn outgoing_messages(&mut self, from: usize, to: usize, message: &Message) -> Vec<Message> {
         let node = &self.nodes[from];
         if let Some(adversary) = self.adversaries.get_mut(&from)
             && let Some(replica) = &node.replica
         {
-            let mut rng = self.streams.once(Stream::Lie(from));
+            let mut rng = self.streams.fork(Stream::Lie(from));
             let view = replica.view();
             let stable = replica.stable();
             let window = self.config.window();
-            let at = Standpoint {
+            let at = ValidatorPosition {
                 set: replica.set(),
                 key: node.key,
                 view,
@@ -462,10 +468,13 @@ impl World {
                 window,
             };
 
-            let said = adversary.says(message.clone(), to, &at, &mut rng);
-            if said.acts.is_empty() || self.faults.strikes(FaultKind::Lie, from) {
-                said.acts.iter().for_each(|act| self.report[*act] += 1);
-                return said.messages;
+            let output = adversary.intercept(message.clone(), to, &at, &mut rng);
+            if output.misbehaviours.is_empty() || self.faults.should_inject(FaultKind::Lie, from) {
+                output
+                    .misbehaviours
+                    .iter()
+                    .for_each(|act| self.report[*act] += 1);
+                return output.messages;
             }
         }
         vec![message.clone()]
@@ -473,27 +482,30 @@ impl World {
 
     /// Sends a message over the simulated network, which may drop, duplicate or delay it.
     pub(super) fn transmit(&mut self, from: usize, to: usize, message: Message) {
-        let Some(to) = self.audience(from, to) else {
+        let Some(to) = self.resolve_receiver(from, to) else {
             return;
         };
 
-        let apart = self
-            .parted
+        let is_partitioned = self
+            .partition
             .as_ref()
             .is_some_and(|halves| halves[from] != halves[to]);
         let loss = if self.healed { 0 } else { self.mix.loss };
         let link = from << 8 | to;
-        let mut rng = self.streams.once(Stream::Link(from, to));
-        let hushed = !self.healed && self.mix.hushed.contains(&message.kind()) && !rng.one_in(3);
-        let cut = self.now < self.cut.1 && !self.healed && (from == self.cut.0 || to == self.cut.0);
-        let lost = hushed || rng.one_in(loss);
-        if apart || cut || lost && self.faults.strikes(FaultKind::Loss, link) {
+        let mut rng = self.streams.fork(Stream::Link(from, to));
+        let is_dropped_kind =
+            !self.healed && self.mix.dropped_kinds.contains(&message.kind()) && !rng.one_in(3);
+        let cut = self.now < self.isolated.1
+            && !self.healed
+            && (from == self.isolated.0 || to == self.isolated.0);
+        let lost = is_dropped_kind || rng.one_in(loss);
+        if is_partitioned || cut || lost && self.faults.should_inject(FaultKind::Loss, link) {
             self.report[Count::Lost] += 1;
             return;
         }
 
         let twice = !self.healed && rng.one_in(self.mix.repeat);
-        let copies = if twice && self.faults.strikes(FaultKind::Repeat, link) {
+        let copies = if twice && self.faults.should_inject(FaultKind::Repeat, link) {
             2
         } else {
             1
@@ -502,16 +514,16 @@ impl World {
 
         let key = self.nodes[from].key;
         for _ in 0..copies {
-            let most = if self.healed {
+            let max_delay_ms = if self.healed {
                 self.mix.delay_ms.min(20)
             } else {
                 self.mix.delay_ms
             };
-            let ms = 1 + rng.roll(most);
+            let ms = 1 + rng.roll(max_delay_ms);
             let before = self.links.entry((from, to)).or_default();
             self.report[Count::Overtaken] += u64::from(*before > self.now + ms);
             *before = self.now + ms;
-            self.later(
+            self.schedule_after(
                 ms,
                 Event::Deliver {
                     to,
@@ -525,16 +537,16 @@ impl World {
     pub(super) fn submit(&mut self, index: usize, requests: &[Request]) {
         let node = &self.nodes[index];
         let batch = Batch::sign(&self.chain, node.key, encode(requests), &*node.signer());
-        let in_seat = node
+        let is_validator = node
             .replica
             .as_ref()
             .is_some_and(|r| r.set().seat_of(&node.key).is_some());
-        if !in_seat {
+        if !is_validator {
             return;
         }
 
         if !node.byzantine {
-            self.made.insert(batch.digest());
+            self.created_batches.insert(batch.digest());
         }
         self.step(index, Input::Submit(batch));
     }

@@ -14,20 +14,20 @@ const ORDERS: [u64; 2] = [12, 3];
 
 /// A shrunk failure.
 #[derive(Debug, Clone)]
-pub struct Shrunk {
+pub struct ShrunkFailure {
     /// The remaining faults and the message order that reproduce the failure.
     pub run: Run,
     /// Number of faults before shrinking.
-    pub of: usize,
+    pub original_faults: usize,
     /// Number of runs that shrinking took.
     pub runs: usize,
     /// The violation that the shrunk run produces.
     pub violation: String,
 }
 
-impl Shrunk {
+impl ShrunkFailure {
     /// Returns the remaining faults.
-    pub fn kept(&self) -> &BTreeSet<Fault> {
+    pub fn remaining_faults(&self) -> &BTreeSet<Fault> {
         self.run.only.as_ref().unwrap_or(const { &BTreeSet::new() })
     }
 
@@ -46,11 +46,11 @@ impl Shrunk {
                 only: Some(rest.clone()),
                 ..self.run
             };
-            let (report, struck) = run_with(&run);
+            let (report, injected) = run_with(&run);
             if let Some(violation) = report.violation {
                 // Also drop the faults that no longer occurred.
                 self.run = Run {
-                    only: Some(struck.into_iter().collect()),
+                    only: Some(injected.into_iter().collect()),
                     ..run
                 };
                 self.violation = violation;
@@ -63,32 +63,36 @@ impl Shrunk {
 
 /// Removes faults from a seed's run while it still fails, using at most `most` runs. Returns `None` if the
 /// seed does not fail.
-pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
+pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<ShrunkFailure> {
     let run = Run {
         seed,
         bug,
         ..Run::default()
     };
-    let (report, struck) = run_with(&run);
+    let (report, injected) = run_with(&run);
     let violation = report.violation?;
 
-    let kept: BTreeSet<Fault> = struck.into_iter().collect();
+    let kept: BTreeSet<Fault> = injected.into_iter().collect();
     let of = kept.len();
     let mut size = kept.len().div_ceil(2);
-    let mut shrunk = Shrunk {
+    let mut shrunk = ShrunkFailure {
         run: Run {
             only: Some(kept),
             ..run
         },
-        of,
+        original_faults: of,
         runs: 1,
         violation,
     };
 
-    let kinds: BTreeSet<_> = shrunk.kept().iter().map(|fault| fault.kind).collect();
+    let kinds: BTreeSet<_> = shrunk
+        .remaining_faults()
+        .iter()
+        .map(|fault| fault.kind)
+        .collect();
     for kind in kinds {
         let rest = shrunk
-            .kept()
+            .remaining_faults()
             .iter()
             .filter(|f| f.kind != kind)
             .copied()
@@ -98,27 +102,27 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
 
     while size > 0 && shrunk.runs < most {
         let mut at = 0;
-        let mut less = false;
-        while at < shrunk.kept().len() && shrunk.runs < most {
+        let mut has_shrunk = false;
+        while at < shrunk.remaining_faults().len() && shrunk.runs < most {
             let gone = at..at + size;
             let left = shrunk
-                .kept()
+                .remaining_faults()
                 .iter()
                 .enumerate()
                 .filter(|(n, _)| !gone.contains(n));
             let rest = left.map(|(_, fault)| *fault).collect();
             if shrunk.still_fails_with(&rest, ORDERS[1], most) {
-                less = true;
+                has_shrunk = true;
             } else {
                 at += size;
             }
         }
 
         // Repeat the last pass after any removal, since other faults may have become unnecessary.
-        size = if size == 1 && less {
+        size = if size == 1 && has_shrunk {
             1
         } else {
-            size.min(shrunk.kept().len()) / 2
+            size.min(shrunk.remaining_faults().len()) / 2
         };
     }
     Some(shrunk)

@@ -19,9 +19,9 @@ fn primary(set: &ValidatorSet, view: View) -> Seat {
 
 /// The start of a view, derived from its `ViewChange` messages: max-s, and the proposals that it repeats (the
 /// set O).
-struct Beginning {
-    high: u64,
-    again: BTreeMap<u64, Digest>,
+struct ViewStart {
+    max_sequence: u64,
+    reproposed: BTreeMap<u64, Digest>,
 }
 
 /// The history of one validator: messages received, records persisted and messages sent.
@@ -32,13 +32,13 @@ struct History {
     /// Prepare votes of primaries that arrived with their proposals, that is, pre-prepares.
     proposed: BTreeSet<Vote>,
     /// The known starts of each epoch and view. There may be several if a primary equivocates.
-    begun: BTreeMap<(u64, u64), Vec<Beginning>>,
+    view_starts: BTreeMap<(u64, u64), Vec<ViewStart>>,
     /// Blocks whose commit certificate the validator has received.
     proven: BTreeSet<(Sequence, Digest)>,
     /// Votes that the validator has cast.
-    own: BTreeSet<Vote>,
+    own_votes: BTreeSet<Vote>,
     /// Highest view that the validator has requested in each epoch.
-    asked: BTreeMap<u64, u64>,
+    requested_views: BTreeMap<u64, u64>,
     /// Every batch that the validator has ever stored.
     stored: BTreeSet<Digest>,
     executed: Sequence,
@@ -62,7 +62,7 @@ pub struct Spec {
     /// The first violation, if any.
     pub violation: Option<String>,
     /// Number of actions checked.
-    pub judged: u64,
+    pub checked_actions: u64,
 }
 
 impl Spec {
@@ -88,7 +88,7 @@ impl Spec {
             correct,
             histories: BTreeMap::new(),
             violation: None,
-            judged: 0,
+            checked_actions: 0,
         }
     }
 
@@ -127,10 +127,10 @@ impl Spec {
             .changes
             .iter()
             .for_each(|change| self.learn_change(change));
-        if let Some(beginning) = self.beginning(new_view) {
+        if let Some(beginning) = self.view_start(new_view) {
             let place = (new_view.epoch.0, new_view.view.0);
             self.history(node)
-                .begun
+                .view_starts
                 .entry(place)
                 .or_default()
                 .push(beginning);
@@ -190,7 +190,7 @@ impl Spec {
 
     /// PBFT section 4.4: min-s is the highest stable checkpoint, and max-s the highest prepared sequence.
     /// Each sequence between them gets the proposal prepared in the highest view, or a null proposal.
-    fn beginning(&self, new_view: &NewView) -> Option<Beginning> {
+    fn view_start(&self, new_view: &NewView) -> Option<ViewStart> {
         let epoch = new_view.epoch.0;
         let base = *self.bases.get(&epoch)?;
         let stable = new_view
@@ -207,16 +207,16 @@ impl Spec {
             .unwrap_or(low)
             .max(low);
 
-        let of = |n: u64| {
+        let digest_at = |n: u64| {
             let here = prepared().filter(|p| p.proposal.sequence.0 == n);
             match here.max_by_key(|p| p.certificate.vote.view) {
                 Some(best) => best.proposal.digest(&self.chain),
                 None => Proposal::null(new_view.epoch, Sequence(n)).digest(&self.chain),
             }
         };
-        Some(Beginning {
-            high,
-            again: (low + 1..=high).map(|n| (n, of(n))).collect(),
+        Some(ViewStart {
+            max_sequence: high,
+            reproposed: (low + 1..=high).map(|n| (n, digest_at(n))).collect(),
         })
     }
 
@@ -227,13 +227,13 @@ impl Spec {
             return;
         };
 
-        let said = certificate.vote.signing_bytes(&self.chain);
+        let signing_bytes = certificate.vote.signing_bytes(&self.chain);
         let seats = certificate.seats();
         let signed: BTreeSet<Seat> = seats
             .zip(&certificate.signatures)
             .filter(|(seat, s)| {
                 set.key(*seat)
-                    .is_some_and(|key| self.checker.check(key, &said, s))
+                    .is_some_and(|key| self.checker.check(key, &signing_bytes, s))
             })
             .map(|(seat, _)| seat)
             .collect();
@@ -254,7 +254,7 @@ impl Spec {
             if !self
                 .histories
                 .get(&who)
-                .is_some_and(|h| h.own.contains(&certificate.vote))
+                .is_some_and(|h| h.own_votes.contains(&certificate.vote))
             {
                 self.fail(
                     node,
@@ -270,29 +270,29 @@ impl Spec {
     // Events reported by the world.
 
     /// Records a verified message that a correct validator received.
-    pub fn hears(&mut self, node: usize, message: &Message) {
+    pub fn on_received(&mut self, node: usize, message: &Message) {
         self.learn(node, message);
     }
 
     /// Records that a node stored a batch.
-    pub fn stores(&mut self, node: usize, batch: Digest) {
+    pub fn on_batch_stored(&mut self, node: usize, batch: Digest) {
         self.history(node).stored.insert(batch);
     }
 
     /// Records that a node completed a state transfer to `sequence`.
-    pub fn updates(&mut self, node: usize, sequence: Sequence) {
+    pub fn on_state_transfer(&mut self, node: usize, sequence: Sequence) {
         let executed = &mut self.history(node).executed;
         *executed = sequence.max(*executed);
     }
 
     /// Records that a node restarted from the state at `sequence`.
-    pub fn restarts(&mut self, node: usize, sequence: Sequence) {
+    pub fn on_restart(&mut self, node: usize, sequence: Sequence) {
         self.history(node).executed = sequence;
     }
 
     /// Checks and records a log record that a node has persisted, before the messages that depend on it are
     /// sent.
-    pub fn keeps(&mut self, node: usize, record: &Record) {
+    pub fn on_persisted(&mut self, node: usize, record: &Record) {
         match record {
             Record::Accepted { proposal, vote } => {
                 self.learn_proposal(proposal);
@@ -301,12 +301,12 @@ impl Spec {
                     // This is the primary's own pre-prepare, which it sends once it is on disk.
                     self.history(node).proposed.insert(vote.vote);
                 }
-                self.judge_vote(node, vote);
+                self.check_vote(node, vote);
             }
             Record::Entered(new_view) => self.learn_new_view(node, new_view),
             Record::Prepared { prepared, vote } => {
                 self.check_certificate(node, &prepared.certificate);
-                self.judge_vote(node, vote);
+                self.check_vote(node, vote);
             }
             Record::Stable(certificate) => {
                 // The node may have crashed between casting its checkpoint vote and sending it.
@@ -315,7 +315,7 @@ impl Spec {
                     .get(&node)
                     .is_some_and(|h| h.executed >= certificate.vote.sequence)
                 {
-                    self.history(node).own.insert(certificate.vote);
+                    self.history(node).own_votes.insert(certificate.vote);
                 }
 
                 self.check_certificate(node, certificate);
@@ -329,14 +329,14 @@ impl Spec {
                     );
                 }
             }
-            Record::Epoch { set, base, .. } => self.begins(node, set, base.0),
+            Record::Epoch { set, base, .. } => self.check_epoch_start(node, set, base.0),
             _ => {}
         }
     }
 
     /// Checks that the nodes agree on where an epoch starts, and that no vote of an earlier epoch
     /// is above `base`.
-    fn begins(&mut self, node: usize, set: &ValidatorSet, base: u64) {
+    fn check_epoch_start(&mut self, node: usize, set: &ValidatorSet, base: u64) {
         let epoch = set.epoch().0;
         if *self.bases.entry(epoch).or_insert(base) != base {
             self.fail(
@@ -350,7 +350,7 @@ impl Spec {
         let late: Option<(usize, Vote)> = self
             .histories
             .iter()
-            .find_map(|(who, h)| Some((*who, *h.own.iter().find(late)?)));
+            .find_map(|(who, h)| Some((*who, *h.own_votes.iter().find(late)?)));
         if let Some((who, vote)) = late {
             self.fail(
                 who,
@@ -365,8 +365,8 @@ impl Spec {
     }
 
     /// Checks that a node executes a block only after seeing a quorum of commits for it.
-    pub fn executes(&mut self, node: usize, block: &Committed) {
-        self.judged += 1;
+    pub fn on_executed(&mut self, node: usize, block: &Committed) {
+        self.checked_actions += 1;
         let sequence = block.proposal.sequence;
         let digest = block.proposal.digest(&self.chain);
         self.check_certificate(node, &block.certificate);
@@ -391,26 +391,26 @@ impl Spec {
     }
 
     /// Checks a message that a correct validator sends.
-    pub fn says(&mut self, node: usize, message: &Message) {
-        self.judged += 1;
+    pub fn on_sent(&mut self, node: usize, message: &Message) {
+        self.checked_actions += 1;
         match message {
             Message::PrePrepare { proposal, vote } => {
                 self.learn(node, message);
-                self.judge_proposal(node, proposal, vote);
-                self.judge_vote(node, vote);
+                self.check_proposal(node, proposal, vote);
+                self.check_vote(node, vote);
             }
             Message::Prepare(vote) | Message::Commit(vote) | Message::Checkpoint { vote, .. } => {
-                self.judge_vote(node, vote);
+                self.check_vote(node, vote);
             }
-            Message::ViewChange(change) => self.judge_change(node, change),
-            Message::NewView(new_view) => self.judge_new_view(node, new_view),
+            Message::ViewChange(change) => self.check_view_change(node, change),
+            Message::NewView(new_view) => self.check_new_view(node, new_view),
             _ => {}
         }
     }
 
     // Rules for outgoing messages.
 
-    fn judge_proposal(&mut self, node: usize, proposal: &Proposal, vote: &SignedVote) {
+    fn check_proposal(&mut self, node: usize, proposal: &Proposal, vote: &SignedVote) {
         let Vote {
             epoch,
             view,
@@ -441,17 +441,17 @@ impl Spec {
         }
     }
 
-    fn judge_vote(&mut self, node: usize, vote: &SignedVote) {
+    fn check_vote(&mut self, node: usize, vote: &SignedVote) {
         let v = vote.vote;
-        let known = self.history(node).own.contains(&v);
+        let known = self.history(node).own_votes.contains(&v);
         self.learn_vote(node, vote);
         if known {
             return;
         }
 
-        self.judged += 1;
+        self.checked_actions += 1;
         match v.kind {
-            VoteKind::Prepare => self.judge_prepare(node, &v),
+            VoteKind::Prepare => self.check_prepare(node, &v),
             VoteKind::Commit => {
                 let quorum = self.quorum(v.epoch.0);
                 let prepare = Vote {
@@ -485,8 +485,12 @@ impl Spec {
         }
 
         let history = self.history(node);
-        let asked = history.asked.get(&v.epoch.0).copied().unwrap_or(0);
-        history.own.insert(v);
+        let asked = history
+            .requested_views
+            .get(&v.epoch.0)
+            .copied()
+            .unwrap_or(0);
+        history.own_votes.insert(v);
         if v.kind != VoteKind::Checkpoint && v.view.0 < asked {
             self.fail(
                 node,
@@ -502,7 +506,7 @@ impl Spec {
 
     /// Checks a prepare vote. It must be for a pre-prepare in a view that has started, or for a proposal from
     /// the `NewView`, and all its batches must be stored.
-    fn judge_prepare(&mut self, node: usize, vote: &Vote) {
+    fn check_prepare(&mut self, node: usize, vote: &Vote) {
         let Vote {
             epoch,
             view,
@@ -521,15 +525,15 @@ impl Spec {
             .copied();
 
         let begun = history
-            .begun
+            .view_starts
             .get(&(epoch.0, view.0))
             .map(Vec::as_slice)
             .unwrap_or_default();
-        let again = begun
+        let is_reproposed = begun
             .iter()
-            .any(|b| b.again.get(&sequence.0) == Some(&digest));
+            .any(|b| b.reproposed.get(&sequence.0) == Some(&digest));
         let fresh = history.proposed.contains(vote)
-            && (view.0 == 0 || begun.iter().any(|b| sequence.0 > b.high));
+            && (view.0 == 0 || begun.iter().any(|b| sequence.0 > b.max_sequence));
 
         if proposal.is_none() && !null {
             self.fail(node, format_args!("cast {vote:?} for an unknown proposal"));
@@ -540,7 +544,7 @@ impl Spec {
                 format_args!("cast {vote:?} without storing batch {missing}"),
             );
         }
-        if !again && !fresh {
+        if !is_reproposed && !fresh {
             self.fail(
                 node,
                 format_args!("cast {vote:?} without a pre-prepare for it in that view"),
@@ -550,7 +554,7 @@ impl Spec {
 
     /// Checks that a `ViewChange` has a prepared certificate for each of the sender's commit votes above its
     /// checkpoint (PBFT section 4.4: the set P).
-    fn judge_change(&mut self, node: usize, change: &ViewChange) {
+    fn check_view_change(&mut self, node: usize, change: &ViewChange) {
         let epoch = change.epoch.0;
         let view = change.view.0;
         let stable = change.stable.as_ref().map_or(0, |c| c.vote.sequence.0);
@@ -560,10 +564,10 @@ impl Spec {
         }
 
         let history = self.history(node);
-        let asked = history.asked.entry(epoch).or_default();
+        let asked = history.requested_views.entry(epoch).or_default();
         *asked = view.max(*asked);
 
-        let owns = |vote: &Vote| {
+        let has_certificate = |vote: &Vote| {
             let mut here = change
                 .prepared
                 .iter()
@@ -574,8 +578,10 @@ impl Spec {
         // sent.
         let earlier =
             |v: &&Vote| v.kind == VoteKind::Commit && v.epoch.0 == epoch && v.view.0 < view;
-        let mut bound = history.own.iter().filter(earlier);
-        let hidden = bound.find(|v| v.sequence.0 > low && !owns(v)).copied();
+        let mut earlier_commits = history.own_votes.iter().filter(earlier);
+        let hidden = earlier_commits
+            .find(|v| v.sequence.0 > low && !has_certificate(v))
+            .copied();
         if let Some(vote) = hidden {
             self.fail(
                 node,
@@ -588,7 +594,7 @@ impl Spec {
 
     /// Checks that a `NewView` has a quorum of `ViewChange` messages for its view. A backup may only relay
     /// one that it received.
-    fn judge_new_view(&mut self, node: usize, new_view: &NewView) {
+    fn check_new_view(&mut self, node: usize, new_view: &NewView) {
         let Some(set) = self.sets.get(&new_view.epoch.0).cloned() else {
             return;
         };
@@ -609,7 +615,7 @@ impl Spec {
             .key(primary(&set, new_view.view))
             .and_then(|key| self.correct.get(key));
         let place = (new_view.epoch.0, new_view.view.0);
-        if primary != Some(&node) && !self.history(node).begun.contains_key(&place) {
+        if primary != Some(&node) && !self.history(node).view_starts.contains_key(&place) {
             self.fail(
                 node,
                 format_args!(

@@ -8,12 +8,12 @@ use wmall_rbft::{
     Record, Rules, SetChange, Time, ValidatorSet, verify,
 };
 
-use crate::arbitrary::{Any, Believes, state};
+use crate::arbitrary::{AcceptAllChecker, MessageGenerator, state};
 use crate::rng::Rng;
 use crate::stub::StubSigner;
 
 /// A replica under fuzzing, initially with validator index 0.
-pub struct Stormed {
+pub struct FuzzedReplica {
     chain: ChainId,
     config: Config,
     rng: Rng,
@@ -21,15 +21,15 @@ pub struct Stormed {
     replica: Rbft,
     disk: Durable,
     now: u64,
-    asked: Nonce,
+    request_nonce: Nonce,
     /// The pending validator set change, reported with every block until the epoch ends.
     change: Option<SetChange>,
     inputs: VecDeque<Input>,
     /// Number of outputs of each kind so far.
-    pub said: BTreeMap<&'static str, u64>,
+    pub output_counts: BTreeMap<&'static str, u64>,
 }
 
-impl Stormed {
+impl FuzzedReplica {
     /// Creates a replica with a configuration drawn from `seed`.
     pub fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
@@ -62,7 +62,7 @@ impl Stormed {
         }]
         .into();
         let asked = Nonce(0);
-        let said = BTreeMap::new();
+        let output_counts = BTreeMap::new();
 
         Self {
             chain,
@@ -72,31 +72,31 @@ impl Stormed {
             replica,
             disk,
             now: 0,
-            asked,
+            request_nonce: asked,
             change: None,
             inputs,
-            said,
+            output_counts,
         }
     }
 
     /// Delivers one arbitrary message and a tick. Returns the message type, and whether it passed
     /// verification.
-    pub fn hear(&mut self) -> (&'static str, bool) {
+    pub fn deliver_random_message(&mut self) -> (&'static str, bool) {
         self.now += self.rng.roll(100);
         let around = self.replica.executed().0;
         let epoch = self.replica.epoch().0;
         let view = self.replica.view().0;
         let from = self.keys[self.rng.roll(self.keys.len() as u64) as usize];
         let size = self.keys.len() as u64;
-        let asked = self.asked;
+        let asked = self.request_nonce;
         let rng = &mut self.rng;
-        let message = Any {
+        let message = MessageGenerator {
             chain: &self.chain,
             size,
             around,
             epoch,
             view,
-            asked,
+            request_nonce: asked,
             rng,
         }
         .message(from);
@@ -108,12 +108,12 @@ impl Stormed {
         let rules = Rules {
             chain,
             sets,
-            checker: &Believes,
+            checker: &AcceptAllChecker,
             max_batches: 2,
             window,
         };
         let verified = verify(rules, from, message);
-        let taken = verified.is_ok();
+        let is_valid = verified.is_ok();
 
         self.inputs.extend(verified.ok().map(Input::Message));
         self.inputs.push_back(Input::Tick);
@@ -129,7 +129,7 @@ impl Stormed {
             size <= bound,
             "the log holds {size} sequences after a {kind} message, above the bound"
         );
-        (kind, taken)
+        (kind, is_valid)
     }
 
     fn perform(&mut self, output: Output) {
@@ -182,7 +182,7 @@ impl Stormed {
                 if let Message::Negotiate { nonce, .. } | Message::RecoveryInit { nonce, .. } =
                     &message
                 {
-                    self.asked = *nonce;
+                    self.request_nonce = *nonce;
                 }
                 message.kind()
             }
@@ -199,6 +199,6 @@ impl Stormed {
             _ => "other",
         };
 
-        *self.said.entry(what).or_default() += 1;
+        *self.output_counts.entry(what).or_default() += 1;
     }
 }

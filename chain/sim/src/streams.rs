@@ -66,7 +66,7 @@ impl Streams {
 
     /// Returns a separate generator for one event, so that the stream advances by one draw however many the
     /// event makes.
-    pub(super) fn once(&mut self, stream: Stream) -> Rng {
+    pub(super) fn fork(&mut self, stream: Stream) -> Rng {
         Rng::new(self.of(stream).any())
     }
 }

@@ -35,7 +35,7 @@ impl World {
         for first in seats {
             let second = self.nodes.len();
             let (set, ledger) = &self.genesis;
-            let mut twin = Node::new(second, self.nodes[first].seal, set, ledger.clone());
+            let mut twin = Node::new(second, self.nodes[first].key_source, set, ledger.clone());
             twin.byzantine = true;
             self.nodes.push(twin);
             self.twins.second.insert(first, second);
@@ -45,7 +45,7 @@ impl World {
 
     /// Returns the node that receives a message addressed to `to`, which may be its twin. Returns `None` if
     /// the two are not connected.
-    pub(super) fn audience(&mut self, from: usize, to: usize) -> Option<usize> {
+    pub(super) fn resolve_receiver(&mut self, from: usize, to: usize) -> Option<usize> {
         if self.twins.second.is_empty() {
             return Some(to);
         }

@@ -12,10 +12,10 @@ use wmall_rbft::{
 
 use crate::adversary::Adversary;
 use crate::fault::{Fault, Faults};
-use crate::invariants::Watch;
-use crate::keys::Keys;
+use crate::invariants::InvariantChecker;
+use crate::keys::SignatureScheme;
 use crate::ledger::Ledger;
-use crate::mix::Mix;
+use crate::mix::FaultMix;
 use crate::node::Node;
 use crate::report::{Count, Report};
 use crate::rng::Rng;
@@ -79,20 +79,20 @@ pub(super) enum Event {
 }
 
 /// A queued event, with its time and a serial number that orders simultaneous events.
-struct At(u64, u64, Event);
+struct ScheduledEvent(u64, u64, Event);
 
-impl PartialEq for At {
+impl PartialEq for ScheduledEvent {
     fn eq(&self, other: &Self) -> bool {
         (self.0, self.1) == (other.0, other.1)
     }
 }
-impl Eq for At {}
-impl PartialOrd for At {
+impl Eq for ScheduledEvent {}
+impl PartialOrd for ScheduledEvent {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
-impl Ord for At {
+impl Ord for ScheduledEvent {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         (self.0, self.1).cmp(&(other.0, other.1))
     }
@@ -105,51 +105,51 @@ pub struct World {
     pub(super) chain: ChainId,
     pub(super) config: Config,
     pub(super) streams: Streams,
-    pub(super) mix: Mix,
+    pub(super) mix: FaultMix,
     pub(super) now: u64,
-    pub(super) next: u64,
-    queue: BinaryHeap<Reverse<At>>,
+    pub(super) event_serial: u64,
+    queue: BinaryHeap<Reverse<ScheduledEvent>>,
     pub(super) nodes: Vec<Node>,
     pub(super) by_key: BTreeMap<PublicKey, usize>,
-    pub(super) keys: Keys,
+    pub(super) keys: SignatureScheme,
     pub(super) adversaries: BTreeMap<usize, Adversary>,
     pub(super) twins: Twins,
     pub(super) faults: Faults,
     /// The specification checker, which only some worlds use.
     pub(super) spec: Option<Spec>,
     /// Each node's side of the network partition, if there is one.
-    pub(super) parted: Option<Vec<bool>>,
+    pub(super) partition: Option<Vec<bool>>,
     /// The isolated node, and the time until which it is isolated.
-    pub(super) cut: (usize, u64),
-    pub(super) watch: Watch,
+    pub(super) isolated: (usize, u64),
+    pub(super) invariants: InvariantChecker,
     pub(super) report: Report,
     pub(super) bug: Option<Bug>,
     pub(super) genesis: (ValidatorSet, Ledger),
     /// Checkpoint states that correct nodes reached, by sequence and digest. The archive serves these.
     pub(super) states: BTreeMap<(Sequence, Digest), Ledger>,
     /// Batches that correct validators created from client requests.
-    pub(super) made: BTreeSet<Digest>,
-    pub(super) requests: u64,
+    pub(super) created_batches: BTreeSet<Digest>,
+    pub(super) next_request: u64,
     pub(super) healed: bool,
     pub(super) archive_up_to: u64,
     /// Range of virtual milliseconds to print a trace for, from `WMALL_TRACE=from-to`.
-    pub(super) traced: std::ops::Range<u64>,
+    pub(super) trace_range: std::ops::Range<u64>,
     /// Validators that lost their disks and have not yet rejoined.
-    pub(super) silent: BTreeSet<usize>,
+    pub(super) awaiting_rejoin: BTreeSet<usize>,
     /// Delivery time of the last message sent on each link.
     pub(super) links: BTreeMap<(usize, usize), u64>,
     /// Chain height when all requests were first executed. The run ends once that height is stable.
-    complete: Option<Sequence>,
+    completion_height: Option<Sequence>,
 }
 
-fn traced() -> std::ops::Range<u64> {
+fn trace_range_from_env() -> std::ops::Range<u64> {
     let wanted = std::env::var("WMALL_TRACE").unwrap_or_default();
     let (from, to) = wanted.split_once('-').unwrap_or_default();
     from.parse().unwrap_or(0)..to.parse().unwrap_or(0)
 }
 
 /// Summarizes a message for the trace.
-fn brief(message: &Message) -> String {
+fn summarize(message: &Message) -> String {
     match message {
         Message::PrePrepare { vote, .. } => format!("pre-prepare {:?}", vote.vote),
         Message::Prepare(vote) | Message::Commit(vote) | Message::Checkpoint { vote, .. } => {
@@ -172,7 +172,7 @@ pub fn run(seed: u64, bug: Option<Bug>) -> Report {
         },
         Faults::all(),
     );
-    world.go();
+    world.run_events();
     world.finish().0
 }
 
@@ -194,9 +194,9 @@ pub fn run_with(run: &Run) -> (Report, Vec<Fault>) {
     let faults = run
         .only
         .clone()
-        .map_or_else(Faults::remembered, Faults::only);
+        .map_or_else(Faults::recording, Faults::only);
     let mut world = World::new(run, faults);
-    world.go();
+    world.run_events();
     world.finish()
 }
 
@@ -222,7 +222,7 @@ impl World {
             // A long pipeline fills the window, which stresses view changes and checkpoints.
             pipeline: [1, 2, 1000, 1000][(seed / SIZES.len() as u64 % 4) as usize],
         };
-        let mix = Mix::draw(size, &mut rng);
+        let mix = FaultMix::draw(size, &mut rng);
         let config = Config {
             archive_bound: if mix.archive > 0 {
                 4 * config.window()
@@ -235,9 +235,9 @@ impl World {
         let chain = ChainId(Digest([3; 32]));
         // Real signatures are slow, so only one in 64 of the small worlds uses them.
         let keys = if seed / 6 % 64 == 5 && size <= 7 {
-            Keys::Real
+            SignatureScheme::Real
         } else {
-            Keys::Stub
+            SignatureScheme::Stub
         };
         let seats: Vec<PublicKey> = (0..size).map(|n| keys.key(n)).collect();
         let set =
@@ -250,13 +250,13 @@ impl World {
         let by_key = nodes.iter().map(|n| (n.key, n.index)).collect();
 
         let mut report = Report::of(size);
-        report[Count::Sealed] = u64::from(keys == Keys::Real);
+        report[Count::Sealed] = u64::from(keys == SignatureScheme::Real);
         let mut world = Self {
             chain,
             config,
             mix,
             now: 0,
-            next: 0,
+            event_serial: 0,
             queue: BinaryHeap::new(),
             nodes,
             by_key,
@@ -265,21 +265,21 @@ impl World {
             twins: Twins::default(),
             faults,
             spec: None,
-            parted: None,
-            cut: (0, 0),
-            watch: Watch::new(keys.checker()),
+            partition: None,
+            isolated: (0, 0),
+            invariants: InvariantChecker::new(keys.checker()),
             report,
             bug,
             genesis: (set.clone(), ledger),
             states: BTreeMap::new(),
-            made: BTreeSet::new(),
-            requests: 0,
+            created_batches: BTreeSet::new(),
+            next_request: 0,
             healed: false,
             archive_up_to: 0,
-            traced: traced(),
-            silent: BTreeSet::new(),
+            trace_range: trace_range_from_env(),
+            awaiting_rejoin: BTreeSet::new(),
             links: BTreeMap::new(),
-            complete: None,
+            completion_height: None,
             has_extra_checkpoints: seed % 5 >= 3,
             streams: Streams::new(seed, order),
         };
@@ -295,7 +295,7 @@ impl World {
             world.make_twins(&mut Rng::new(!seed));
         }
 
-        if seed / 6 % 3 == 1 || keys == Keys::Real {
+        if seed / 6 % 3 == 1 || keys == SignatureScheme::Real {
             let correct = world.correct().map(|n| (n.key, n.index)).collect();
             let interval = config.checkpoint_interval;
             world.spec = Some(Spec::new(
@@ -311,50 +311,54 @@ impl World {
             let mut rng = Rng::new(seed.rotate_left(17));
             for node in &mut world.nodes {
                 node.ahead_ms = rng.roll(world.mix.skew_ms);
-                node.rate = 999 + rng.roll(3);
+                node.clock_rate = 999 + rng.roll(3);
                 world.report[Count::Skewed] += 1;
             }
         }
 
         for index in 0..world.nodes.len() {
-            world.begin(index);
+            world.start_node(index);
         }
 
         let faults = world.mix.crashes + world.mix.partitions;
         for _ in 0..faults * 2 {
             let at = rng.roll(chaos_ms(size));
-            world.at(at, Event::Fault);
+            world.schedule_at(at, Event::Fault);
         }
-        world.at(0, Event::Client);
-        world.at(500, Event::Archive);
-        world.at(chaos_ms(size), Event::Heal);
+        world.schedule_at(0, Event::Client);
+        world.schedule_at(500, Event::Archive);
+        world.schedule_at(chaos_ms(size), Event::Heal);
         world
     }
 
-    pub(super) fn at(&mut self, time: u64, event: Event) {
-        self.next += 1;
-        self.queue.push(Reverse(At(time, self.next, event)));
+    pub(super) fn schedule_at(&mut self, time: u64, event: Event) {
+        self.event_serial += 1;
+        self.queue
+            .push(Reverse(ScheduledEvent(time, self.event_serial, event)));
     }
 
-    pub(super) fn later(&mut self, ms: u64, event: Event) {
-        self.at(self.now + ms, event);
+    pub(super) fn schedule_after(&mut self, ms: u64, event: Event) {
+        self.schedule_at(self.now + ms, event);
     }
 
     /// Processes events until the run completes, times out or violates an invariant.
-    fn go(&mut self) {
-        while let Some(Reverse(At(time, _, event))) = self.queue.pop() {
+    fn run_events(&mut self) {
+        while let Some(Reverse(ScheduledEvent(time, _, event))) = self.queue.pop() {
             if time > chaos_ms(self.report.size) + HEAL_MS {
                 let what = self.describe_stall();
-                self.watch.fail(format!(
+                self.invariants.fail(format!(
                     "no liveness: the run did not finish long after healing: {what}"
                 ));
             }
 
-            let refused = self
+            let violates_spec = self
                 .spec
                 .as_ref()
                 .is_some_and(|spec| spec.violation.is_some());
-            if self.watch.violation.is_some() || refused || (self.healed && self.is_done()) {
+            if self.invariants.violation.is_some()
+                || violates_spec
+                || (self.healed && self.is_done())
+            {
                 return;
             }
 
@@ -363,18 +367,18 @@ impl World {
             self.handle(event);
         }
 
-        self.watch
+        self.invariants
             .fail("the event queue ran empty before the run finished".into());
     }
 
     fn finish(mut self) -> (Report, Vec<Fault>) {
         if let Some(spec) = self.spec {
-            self.report[Count::Reviewed] = spec.judged;
-            self.watch.violation = self.watch.violation.or(spec.violation);
+            self.report[Count::Reviewed] = spec.checked_actions;
+            self.invariants.violation = self.invariants.violation.or(spec.violation);
         }
-        self.report[Count::Blocks] = self.watch.height().0;
-        self.report.violation = self.watch.violation;
-        (self.report, self.faults.into_struck())
+        self.report[Count::Blocks] = self.invariants.height().0;
+        self.report.violation = self.invariants.violation;
+        (self.report, self.faults.into_injected())
     }
 
     pub(super) fn correct(&self) -> impl Iterator<Item = &Node> {
@@ -385,7 +389,7 @@ impl World {
     /// blocks are final.
     fn is_done(&mut self) -> bool {
         // The check is expensive, so run it only every 64 events.
-        if !self.report[Count::Events].is_multiple_of(64) || !self.missing().is_empty() {
+        if !self.report[Count::Events].is_multiple_of(64) || !self.unfinished_reason().is_empty() {
             return false;
         }
 
@@ -395,7 +399,7 @@ impl World {
             .map(|node| (node.ledger.sequence, node.disk.stable_sequence()));
         let (executed, stable): (Vec<_>, Vec<_>) = heights.unzip();
         let complete = *self
-            .complete
+            .completion_height
             .get_or_insert(executed.into_iter().max().unwrap_or_default());
         stable.into_iter().all(|stable| stable >= complete)
     }
@@ -417,19 +421,19 @@ impl World {
     /// Returns a node's possibly skewed clock reading.
     fn clock(&self, index: usize) -> Time {
         let node = &self.nodes[index];
-        Time(self.now * node.rate / 1000 + node.ahead_ms)
+        Time(self.now * node.clock_rate / 1000 + node.ahead_ms)
     }
 
     /// Returns the virtual time at which a node's clock reads `clock`.
-    fn when(&self, index: usize, clock: Time) -> u64 {
+    fn virtual_time_at(&self, index: usize, clock: Time) -> u64 {
         let node = &self.nodes[index];
-        (clock.0.saturating_sub(node.ahead_ms) as u128 * 1000).div_ceil(u128::from(node.rate))
+        (clock.0.saturating_sub(node.ahead_ms) as u128 * 1000).div_ceil(u128::from(node.clock_rate))
             as u64
     }
 
     /// Describes the missing requests and the state of every node.
     fn describe_stall(&self) -> String {
-        let one = |node: &Node| {
+        let describe_node = |node: &Node| {
             let Some(r) = &node.replica else {
                 return format!("\n  {}: down", node.index);
             };
@@ -449,12 +453,12 @@ impl World {
             )
         };
 
-        self.missing() + &self.nodes.iter().map(one).collect::<String>()
+        self.unfinished_reason() + &self.nodes.iter().map(describe_node).collect::<String>()
     }
 
     /// Describes the first reason why the run is unfinished, or returns an empty string if there is
     /// none.
-    fn missing(&self) -> String {
+    fn unfinished_reason(&self) -> String {
         let members = self.members();
         if members.is_empty() {
             return "all nodes are down".into();
@@ -474,7 +478,11 @@ impl World {
             }
 
             for other in &members {
-                if let Some(request) = other.taken.iter().find(|r| !node.ledger.done.contains(r)) {
+                if let Some(request) = other
+                    .accepted_requests
+                    .iter()
+                    .find(|r| !node.ledger.done.contains(r))
+                {
                     let epoch = replica.epoch();
                     let view = replica.view();
                     let place = (replica.executed(), replica.stable());
@@ -489,24 +497,24 @@ impl World {
         String::new()
     }
 
-    pub(super) fn begin(&mut self, index: usize) {
+    pub(super) fn start_node(&mut self, index: usize) {
         let secret = self.streams.of(Stream::Node(index)).any();
         let chain = self.chain;
         let config = self.config;
         let now = self.clock(index);
         let node = &mut self.nodes[index];
-        let (mut replica, outputs) = node.begin(chain, config, secret, now);
+        let (mut replica, outputs) = node.start_replica(chain, config, secret, now);
         replica.plant(if node.byzantine { None } else { self.bug });
-        node.recovers = node.life > 0;
+        node.is_recovering = node.incarnation > 0;
         node.replica = Some(replica);
         node.sets = node.disk.sets.clone();
 
         if let Some(spec) = self.spec.as_mut().filter(|_| !node.byzantine) {
-            spec.restarts(index, node.ledger.sequence);
+            spec.on_restart(index, node.ledger.sequence);
         }
 
         self.perform(index, outputs);
-        self.watch_step(index);
+        self.after_step(index);
     }
 
     fn handle(&mut self, event: Event) {
@@ -521,15 +529,15 @@ impl World {
                 }
             }
             Event::Synced { node, life } if self.is_current_incarnation(node, life) => {
-                self.synced(node)
+                self.on_synced(node)
             }
             Event::BatchSynced { node, life, batch } if self.is_current_incarnation(node, life) => {
                 let digest = batch.digest();
                 if self.healed {
-                    self.nodes[node].takes(&batch);
+                    self.nodes[node].track_requests(&batch);
                 }
                 if let Some(spec) = &mut self.spec {
-                    spec.stores(node, digest);
+                    spec.on_batch_stored(node, digest);
                 }
 
                 let done = self.nodes[node].ledger.has_all_of(&batch);
@@ -540,7 +548,9 @@ impl World {
                 node,
                 life,
                 certificate,
-            } if self.is_current_incarnation(node, life) => self.update(node, &certificate),
+            } if self.is_current_incarnation(node, life) => {
+                self.try_state_transfer(node, &certificate)
+            }
             Event::Executed { node, life, input } if self.is_current_incarnation(node, life) => {
                 self.step(node, *input)
             }
@@ -548,18 +558,18 @@ impl World {
             | Event::Synced { .. }
             | Event::BatchSynced { .. }
             | Event::Update { .. } => {}
-            Event::Client => self.client(),
-            Event::Fault => self.fault(),
+            Event::Client => self.submit_client_requests(),
+            Event::Fault => self.inject_fault(),
             Event::Crash { node, life } => {
                 if !self.is_current_incarnation(node, life) {
                     return;
                 }
-                let mut rng = self.streams.once(Stream::Fault);
+                let mut rng = self.streams.fork(Stream::Fault);
                 self.crash(node, &mut rng);
             }
             Event::Restart { node } => {
                 if self.nodes[node].replica.is_none() {
-                    self.begin(node);
+                    self.start_node(node);
                 }
             }
             Event::Archive => self.archive(),
@@ -568,23 +578,23 @@ impl World {
     }
 
     fn is_current_incarnation(&self, node: usize, life: u64) -> bool {
-        self.nodes[node].life == life && self.nodes[node].replica.is_some()
+        self.nodes[node].incarnation == life && self.nodes[node].replica.is_some()
     }
 
     pub(super) fn trace(&self, what: impl Fn() -> String) {
-        if self.traced.contains(&self.now) {
+        if self.trace_range.contains(&self.now) {
             println!("{:>8} {}", self.now, what());
         }
     }
 
     fn deliver(&mut self, to: usize, from: PublicKey, message: Message) {
-        self.trace(|| format!("{} -> {to}: {}", self.by_key[&from], brief(&message)));
+        self.trace(|| format!("{} -> {to}: {}", self.by_key[&from], summarize(&message)));
         if self.nodes[to].replica.is_none() {
             return;
         }
 
         if let Some(adversary) = self.adversaries.get_mut(&to) {
-            adversary.hears(&message, self.streams.of(Stream::Lie(to)));
+            adversary.record(&message, self.streams.of(Stream::Lie(to)));
         }
 
         let rules = Rules {
@@ -598,7 +608,7 @@ impl World {
             Ok(verified) => {
                 let stale = match verified.message() {
                     Message::Negotiated { nonce, .. } | Message::Recovery { nonce, .. } => {
-                        self.nodes[to].asked != Some(*nonce)
+                        self.nodes[to].request_nonce != Some(*nonce)
                     }
                     _ => false,
                 };
@@ -611,13 +621,13 @@ impl World {
                 let before = doing(self);
 
                 if let Some(spec) = self.spec.as_mut().filter(|_| !self.nodes[to].byzantine) {
-                    spec.hears(to, verified.message());
+                    spec.on_received(to, verified.message());
                 }
                 self.step(to, Input::Message(verified));
-                self.watch_peer(to, &from);
+                self.check_peer_limits(to, &from);
 
                 if stale && !self.nodes[to].byzantine && doing(self) != before {
-                    self.watch.fail(format!(
+                    self.invariants.fail(format!(
                         "node {to} acted on a recovery response with a stale nonce"
                     ));
                 }
@@ -631,7 +641,7 @@ impl World {
             Err(why) => {
                 let sender = self.by_key.get(&from).map(|n| &self.nodes[*n]);
                 if sender.is_some_and(|sender| !sender.byzantine) {
-                    self.watch.fail(format!(
+                    self.invariants.fail(format!(
                         "node {to} rejected a message from a correct node: {why}"
                     ));
                 }
@@ -646,7 +656,7 @@ impl World {
         };
         let outputs = replica.step(now, input);
         self.perform(index, outputs);
-        self.watch_step(index);
+        self.after_step(index);
     }
 
     /// Returns the limits on the entries that one peer may make a replica hold, in this order:
@@ -664,7 +674,7 @@ impl World {
         ]
     }
 
-    fn watch_peer(&mut self, index: usize, peer: &PublicKey) {
+    fn check_peer_limits(&mut self, index: usize, peer: &PublicKey) {
         let node = &self.nodes[index];
         let adversary = self
             .by_key
@@ -685,36 +695,36 @@ impl World {
             .any(|(held, most)| *held > most)
         {
             let peer = self.by_key[peer];
-            self.watch.fail(format!(
+            self.invariants.fail(format!(
                 "node {index} holds {held:?} entries for node {peer}, above the per-peer bound"
             ));
         }
     }
 
     /// Checks a node's invariants after a step, and schedules its next tick.
-    fn watch_step(&mut self, index: usize) {
-        let of_a_peer: usize = self.per_peer_limits().iter().sum();
-        let bound = (self.report.size + 2) * (of_a_peer + self.config.window() as usize);
+    fn after_step(&mut self, index: usize) {
+        let per_peer: usize = self.per_peer_limits().iter().sum();
+        let bound = (self.report.size + 2) * (per_peer + self.config.window() as usize);
         let window = self.config.window();
         let node = &mut self.nodes[index];
 
-        if node.recovers
+        if node.is_recovering
             && node
                 .replica
                 .as_ref()
                 .is_some_and(|r| !["negotiating", "locating", "updating"].contains(&r.doing()))
         {
-            node.recovers = false;
+            node.is_recovering = false;
             self.report[Count::Recoveries] += 1;
         }
 
         if !node.byzantine {
-            self.watch.stepped(node, window, bound);
+            self.invariants.check_step(node, window, bound);
             // Periodically compare the replica's indexes with a full recomputation.
             if self.report[Count::Events].is_multiple_of(64)
                 && let Some(Err(why)) = node.replica.as_ref().map(wmall_rbft::Rbft::recount)
             {
-                self.watch.fail(format!("node {index}: {why}"));
+                self.invariants.fail(format!("node {index}: {why}"));
             }
         }
 
@@ -725,12 +735,15 @@ impl World {
         else {
             return;
         };
-        let next = Time(self.when(index, next).clamp(self.now + 1, self.now + 5_000));
+        let next = Time(
+            self.virtual_time_at(index, next)
+                .clamp(self.now + 1, self.now + 5_000),
+        );
         let node = &mut self.nodes[index];
         if node.tick_at.is_none_or(|at| next < at) {
             node.tick_at = Some(next);
-            let life = node.life;
-            self.at(next.0, Event::Tick { node: index, life });
+            let life = node.incarnation;
+            self.schedule_at(next.0, Event::Tick { node: index, life });
         }
     }
 }

@@ -7,22 +7,22 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use wmall_rbft::Bug;
-use wmall_rbft_sim::{Count, Fault, Report, Run, SIZES, Stormed, run, run_with, shrink};
+use wmall_rbft_sim::{Count, Fault, FuzzedReplica, Report, Run, SIZES, run, run_with, shrink};
 
 /// Number of seeds that `make test` runs. `WMALL_SEEDS` and `WMALL_FROM` select others.
 const SEEDS: u64 = 100;
 /// A run of at least this many seeds must also reach the minimum count of every kind of fault.
-const FULL_RUN: u64 = 5_000;
+const FULL_RUN_SEEDS: u64 = 5_000;
 /// Maximum number of runs spent on shrinking a failure.
 const MAX_SHRINK_RUNS: usize = 400;
 /// Number of seeds within which each injected bug must be found.
-const HUNT: u64 = FULL_RUN;
+const BUG_SEARCH_SEEDS: u64 = FULL_RUN_SEEDS;
 
-fn number(name: &str, otherwise: u64) -> u64 {
+fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name)
         .ok()
         .and_then(|n| n.parse().ok())
-        .unwrap_or(otherwise)
+        .unwrap_or(default)
 }
 
 /// Number of seeds between progress lines, so that an interrupted run still shows results.
@@ -92,11 +92,11 @@ fn explain(seed: u64, violation: &str) -> String {
     format!(
         "seed {seed} ({again} shows it again): {violation}\n\n{} of its {} troubles and requests are enough \
          (after {} runs; WMALL_ORDER={} WMALL_ONLY={} with it shows that): {}",
-        shrunk.kept().len(),
-        shrunk.of,
+        shrunk.remaining_faults().len(),
+        shrunk.original_faults,
         shrunk.runs,
         shrunk.run.order,
-        Fault::list(shrunk.kept()),
+        Fault::format_list(shrunk.remaining_faults()),
         shrunk.violation
     )
 }
@@ -105,8 +105,8 @@ fn explain(seed: u64, violation: &str) -> String {
 fn run_one(seed: u64) -> Report {
     match std::env::var("WMALL_ONLY") {
         Ok(list) => {
-            let order = number("WMALL_ORDER", 0);
-            let only = Some(Fault::listed(&list));
+            let order = env_number("WMALL_ORDER", 0);
+            let only = Some(Fault::parse_list(&list));
             run_with(&Run {
                 seed,
                 bug: None,
@@ -120,9 +120,9 @@ fn run_one(seed: u64) -> Report {
 }
 
 #[test]
-fn no_seed_breaks_what_must_hold() {
-    let seeds = number("WMALL_SEEDS", SEEDS);
-    let from = number("WMALL_FROM", 0);
+fn no_seed_violates_an_invariant() {
+    let seeds = env_number("WMALL_SEEDS", SEEDS);
+    let from = env_number("WMALL_FROM", 0);
     let started = Instant::now();
     let (sums, found) = run_all(from, seeds);
 
@@ -143,13 +143,13 @@ fn no_seed_breaks_what_must_hold() {
     }
 
     assert!(found.is_empty(), "{}", found.join("\n\n"));
-    if seeds < FULL_RUN {
+    if seeds < FULL_RUN_SEEDS {
         return;
     }
 
     // A pass proves nothing unless the faults really occurred.
     for (size, sum) in &sums {
-        let below = sum.below_the_floor();
+        let below = sum.shortfalls();
         assert!(below.is_empty(), "N = {size}: {below:?}");
     }
     assert_eq!(sums.len(), SIZES.len());
@@ -169,22 +169,22 @@ fn no_seed_breaks_what_must_hold() {
 /// No message, whatever its content and signature, may cause a panic or unbounded memory use. Meanwhile the
 /// replica recovers, votes, changes views, executes, rejoins and changes epochs.
 #[test]
-fn any_message_is_taken_or_refused_in_any_state() {
+fn replica_survives_arbitrary_messages() {
     const MESSAGES_PER_REPLICA: u64 = 1_500;
-    let messages = number("WMALL_MESSAGES", 600_000);
+    let messages = env_number("WMALL_MESSAGES", 600_000);
     let mut taken = 0u64;
     let mut kinds = BTreeMap::new();
     let mut said = BTreeMap::new();
 
-    for life in 0..messages / MESSAGES_PER_REPLICA {
-        let mut replica = Stormed::new(life);
+    for seed in 0..messages / MESSAGES_PER_REPLICA {
+        let mut replica = FuzzedReplica::new(seed);
         for _ in 0..MESSAGES_PER_REPLICA {
-            let (kind, was_taken) = replica.hear();
+            let (kind, was_taken) = replica.deliver_random_message();
             let count: &mut [u64; 2] = kinds.entry(kind).or_default();
             count[usize::from(!was_taken)] += 1;
             taken += u64::from(was_taken);
         }
-        for (what, times) in replica.said {
+        for (what, times) in replica.output_counts {
             *said.entry(what).or_insert(0u64) += times;
         }
     }
@@ -219,8 +219,8 @@ fn any_message_is_taken_or_refused_in_any_state() {
 #[test]
 #[ignore = "soak: tests the simulator"]
 fn soak_every_planted_bug_is_found() {
-    let seeds = number("WMALL_HUNT", HUNT);
-    let from = number("WMALL_FROM", 0);
+    let seeds = env_number("WMALL_HUNT", BUG_SEARCH_SEEDS);
+    let from = env_number("WMALL_FROM", 0);
     let only = std::env::var("WMALL_BUG").unwrap_or_default();
     let bugs: Vec<Bug> = Bug::ALL
         .into_iter()
@@ -260,40 +260,44 @@ fn soak_every_planted_bug_is_found() {
 
 /// A shrunk failure keeps only the faults that it needs, and reproduces the same violation.
 #[test]
-fn a_failure_is_shortened_and_shows_itself_again() {
+fn shrunk_failure_reproduces() {
     let bug = Some(Bug::CheckpointByFew);
-    let seed = (0..HUNT)
+    let seed = (0..BUG_SEARCH_SEEDS)
         .find(|seed| run(*seed, bug).violation.is_some())
         .expect("a seed that finds it");
 
     let shrunk = shrink(seed, bug, MAX_SHRINK_RUNS).expect("it fails");
-    let list = Fault::list(shrunk.kept());
+    let list = Fault::format_list(shrunk.remaining_faults());
     println!(
         "seed {seed}: {} of {} in {} runs: {list}",
-        shrunk.kept().len(),
-        shrunk.of,
+        shrunk.remaining_faults().len(),
+        shrunk.original_faults,
         shrunk.runs
     );
 
     assert!(
-        shrunk.kept().len() * 10 < shrunk.of,
+        shrunk.remaining_faults().len() * 10 < shrunk.original_faults,
         "{} of {} are left",
-        shrunk.kept().len(),
-        shrunk.of
+        shrunk.remaining_faults().len(),
+        shrunk.original_faults
     );
-    assert_eq!(Fault::listed(&list), *shrunk.kept());
+    assert_eq!(Fault::parse_list(&list), *shrunk.remaining_faults());
 
-    let (again, struck) = run_with(&shrunk.run);
+    let (again, injected) = run_with(&shrunk.run);
     assert_eq!(again.violation.as_deref(), Some(&*shrunk.violation));
     assert_eq!(
-        struck.iter().copied().collect::<BTreeSet<_>>(),
-        *shrunk.kept(),
+        injected.iter().copied().collect::<BTreeSet<_>>(),
+        *shrunk.remaining_faults(),
         "all that is kept happens"
     );
 
-    let mended = Run {
+    let without_bug = Run {
         bug: None,
         ..shrunk.run
     };
-    assert_eq!(run_with(&mended).0.violation, None, "and it is the bug");
+    assert_eq!(
+        run_with(&without_bug).0.violation,
+        None,
+        "and it is the bug"
+    );
 }

@@ -24,10 +24,10 @@ use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 use wmall_rbft::{ChainId, Epoch, Sequence};
 
-use super::calls::{with_progress_timeout, within};
-use super::candidates::{Candidates, PAGE, ReportedNames, StoredFile};
+use super::calls::{with_progress_timeout, with_store_timeout};
+use super::candidates::{Candidates, LIST_PAGE_SIZE, ReportedNames, StoredFile};
 use super::error::ArchiveError;
-use super::keys::Keys;
+use super::keys::ChannelKeys;
 use super::pipe::Pipe;
 use crate::fault_point::FaultPoint;
 use crate::storage::file_id::file_id;
@@ -37,20 +37,20 @@ use crate::storage::ledger::Ledger;
 /// Minimum retention period of the long-term bucket, in milliseconds.
 const MIN_BUCKET_RETENTION_MS: u64 = 365 * 86_400_000;
 /// Number of chunks of a file that are read back before it counts as archived.
-const SAMPLE: usize = 2;
+const SAMPLE_CHUNKS: usize = 2;
 /// Maximum number of names to try when storing one file.
-const TRIES: usize = 3;
+const MAX_NAME_ATTEMPTS: usize = 3;
 /// Size of the prefix of a segment that is read to get its header.
-const START: u64 = 8 << 10;
+const HEADER_READ_BYTES: u64 = 8 << 10;
 /// Size of the suffix of a segment that is read first to get its table.
-const TABLE: u64 = 64 << 10;
+const TABLE_READ_BYTES: u64 = 64 << 10;
 /// Size of the largest segment table that is read.
 const MAX_TABLE_BYTES: u64 = 16 << 20;
 /// Size of the largest run of blocks between two waypoints of a segment's table.
 const MAX_BLOCK_RUN_BYTES: u64 = 256 << 20;
 
 /// The properties of the store on which pruning depends.
-pub(crate) struct Protection {
+pub(crate) struct StoreProtection {
     /// The bucket of sealed segments.
     pub(crate) bucket: BucketName,
     pub(crate) survives_node_loss: bool,
@@ -62,8 +62,8 @@ pub(crate) struct Protection {
 /// A client for the archive's two buckets.
 pub(crate) struct Buckets {
     store: Client,
-    long: BucketName,
-    short: BucketName,
+    long_term: BucketName,
+    short_term: BucketName,
     /// Whether `check_rules` has succeeded.
     is_checked: AtomicBool,
     reported: ReportedNames,
@@ -85,18 +85,18 @@ impl Buckets {
         let short = short_bucket(chain)?;
         Ok(Self {
             store: Client::open(config).await?,
-            long,
-            short,
+            long_term: long,
+            short_term: short,
             is_checked: AtomicBool::new(false),
             reported: ReportedNames::default(),
             key_records,
         })
     }
 
-    fn keys(&self) -> Option<Keys<'_>> {
-        Some(Keys {
+    fn keys(&self) -> Option<ChannelKeys<'_>> {
+        Some(ChannelKeys {
             store: &self.store,
-            bucket: &self.long,
+            bucket: &self.long_term,
             records: self.key_records.as_ref()?,
         })
     }
@@ -110,7 +110,7 @@ impl Buckets {
         let Some(keys) = self.keys() else {
             return Ok(None);
         };
-        keys.sealing(ledger, height).await.map(Some)
+        keys.sealing_key(ledger, height).await.map(Some)
     }
 
     /// Checks that both buckets exist and that the long-term one has enough retention. Without retention, any
@@ -120,12 +120,12 @@ impl Buckets {
             return Ok(());
         }
 
-        let long = within(self.store.bucket(self.long.clone())).await?;
+        let long = with_store_timeout(self.store.bucket(self.long_term.clone())).await?;
         if long.rules.retention_ms < MIN_BUCKET_RETENTION_MS {
-            return Err(ArchiveError::Retention(self.long.clone()));
+            return Err(ArchiveError::Retention(self.long_term.clone()));
         }
 
-        within(self.store.bucket(self.short.clone())).await?;
+        with_store_timeout(self.store.bucket(self.short_term.clone())).await?;
         self.is_checked.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -141,11 +141,11 @@ impl Buckets {
     }
 
     /// Reads how the store protects sealed segments at this moment.
-    pub(crate) async fn protection(&self) -> Result<Protection, ArchiveError> {
-        let bucket = within(self.store.bucket(self.long.clone())).await?;
-        let map = within(self.store.current_topology()).await?;
+    pub(crate) async fn protection(&self) -> Result<StoreProtection, ArchiveError> {
+        let bucket = with_store_timeout(self.store.bucket(self.long_term.clone())).await?;
+        let map = with_store_timeout(self.store.current_topology()).await?;
         let scheme = map.pools.get(&bucket.pool).map(|table| table.pool.scheme);
-        Ok(Protection {
+        Ok(StoreProtection {
             survives_node_loss: scheme.is_some_and(|scheme| scheme.width() > scheme.needed()),
             retention_ms: bucket.rules.retention_ms,
             bucket: bucket.name,
@@ -155,8 +155,8 @@ impl Buckets {
 
     fn bucket_of(&self, kind: Kind) -> &BucketName {
         match kind {
-            Kind::Segment | Kind::Checkpoint | Kind::Epoch => &self.long,
-            Kind::Tail | Kind::Snapshot | Kind::Part | Kind::History => &self.short,
+            Kind::Segment | Kind::Checkpoint | Kind::Epoch => &self.long_term,
+            Kind::Tail | Kind::Snapshot | Kind::Part | Kind::History => &self.short_term,
         }
     }
 
@@ -166,23 +166,23 @@ impl Buckets {
         prefix: String,
         range: (Option<ObjectName>, Option<ObjectName>),
     ) -> Candidates<'a> {
-        Candidates::new((&self.store, &self.reported), buckets, prefix, range)
+        Candidates::new(&self.store, &self.reported, buckets, prefix, range)
     }
 
     /// Lists the files of `kind` whose last block is in `from..=until`, ordered by last block.
     ///
     /// There can be any number of bogus names beyond the end of the chain, so `until` should be a height that
     /// the caller knows to exist, if it has one.
-    pub(crate) fn between(
+    pub(crate) fn list_between(
         &self,
         kind: Kind,
         from: Sequence,
         until: Sequence,
     ) -> Result<Candidates<'_>, ArchiveError> {
-        let behind = Sequence(until.0.saturating_add(1));
+        let end = Sequence(until.0.saturating_add(1));
         let range = (
             Some(ArchiveName::before(kind, from)?),
-            Some(ArchiveName::before(kind, behind)?),
+            Some(ArchiveName::before(kind, end)?),
         );
         Ok(self.candidates([self.bucket_of(kind)], kind.prefix().into(), range))
     }
@@ -194,7 +194,7 @@ impl Buckets {
     ) -> Result<Candidates<'_>, ArchiveError> {
         let from = ArchiveName::before(Kind::Checkpoint, height.next())?;
         Ok(self.candidates(
-            [&self.long, &self.short],
+            [&self.long_term, &self.short_term],
             Kind::Checkpoint.prefix().into(),
             (Some(from), None),
         ))
@@ -207,7 +207,7 @@ impl Buckets {
         from: Sequence,
     ) -> Result<bool, ArchiveError> {
         Ok(self
-            .between(kind, from, Sequence(u64::MAX))?
+            .list_between(kind, from, Sequence(u64::MAX))?
             .next()
             .await?
             .is_some())
@@ -215,9 +215,13 @@ impl Buckets {
 
     /// Lists the files of `kind` whose last block is `height`. Certificates are listed from both buckets,
     /// because those of tails are in the short-term one.
-    pub(crate) fn at(&self, kind: Kind, height: Sequence) -> Result<Candidates<'_>, ArchiveError> {
+    pub(crate) fn list_at(
+        &self,
+        kind: Kind,
+        height: Sequence,
+    ) -> Result<Candidates<'_>, ArchiveError> {
         let prefix = format!("{}-", ArchiveName::before(kind, height)?);
-        let buckets = [&self.long, &self.short];
+        let buckets = [&self.long_term, &self.short_term];
         let buckets = buckets
             .into_iter()
             .filter(|bucket| kind == Kind::Checkpoint || *bucket == self.bucket_of(kind));
@@ -225,8 +229,8 @@ impl Buckets {
     }
 
     /// Logs a file that failed verification, once per name.
-    pub(crate) fn report(&self, placed: StoredFile) {
-        self.reported.report(placed.object);
+    pub(crate) fn report_invalid(&self, stored: StoredFile) {
+        self.reported.report(stored.object);
     }
 
     /// Looks up a file by its archive name, with or without a random suffix.
@@ -265,9 +269,10 @@ impl Buckets {
     /// `is_permanent`, otherwise to the short-term one.
     pub(crate) async fn put_bytes(
         &self,
-        (kind, at): (Kind, Sequence),
+        kind: Kind,
+        at: Sequence,
         bytes: Vec<u8>,
-        is_for_good: bool,
+        is_permanent: bool,
     ) -> Result<(), ArchiveError> {
         let name = ArchiveName {
             kind,
@@ -276,7 +281,11 @@ impl Buckets {
             file: file_id(&bytes[..])?,
         };
 
-        let bucket = if is_for_good { &self.long } else { &self.short };
+        let bucket = if is_permanent {
+            &self.long_term
+        } else {
+            &self.short_term
+        };
         self.put_in(bucket, &name, &mut Cursor::new(bytes))
             .await
             .map(|_| ())
@@ -297,7 +306,7 @@ impl Buckets {
         };
 
         if self.find(&name).await?.is_none() {
-            self.put_in(&self.long, &name, &mut Cursor::new(bytes))
+            self.put_in(&self.long_term, &name, &mut Cursor::new(bytes))
                 .await?;
         }
         Ok(())
@@ -312,7 +321,7 @@ impl Buckets {
         let mut object = name.object()?;
         let has_blocks = matches!(name.kind, Kind::Segment | Kind::Tail);
 
-        for _ in 0..TRIES {
+        for _ in 0..MAX_NAME_ATTEMPTS {
             let put = with_progress_timeout(async |progress| {
                 let options = PutOptions {
                     chunk_size: Some(CHUNK_SIZE),
@@ -342,8 +351,8 @@ impl Buckets {
             }
 
             // The name is taken, either by the same file from a faster validator or by an invalid object.
-            if let Some(placed) = self.find_in(bucket, name).await? {
-                return Ok(placed);
+            if let Some(stored) = self.find_in(bucket, name).await? {
+                return Ok(stored);
             }
 
             content.rewind().await?;
@@ -362,22 +371,24 @@ impl Buckets {
         StoredFile { name, object, .. }: &StoredFile,
     ) -> Result<Manifest, ArchiveError> {
         let source = Source::Object(self.bucket_of(name.kind).clone(), object.clone());
-        let (manifest, _) = within(self.store.manifest(&source)).await?;
+        let (manifest, _) = with_store_timeout(self.store.manifest(&source)).await?;
         if manifest.id() != name.file {
             return Err(ArchiveError::NotProven(format!(
                 "{name} is no longer in the store"
             )));
         }
 
-        within(self.store.check(name.file, Ack::Quorum, SAMPLE)).await?;
+        with_store_timeout(self.store.check(name.file, Ack::Quorum, SAMPLE_CHUNKS)).await?;
         Ok(manifest)
     }
 
     /// Returns the manifest of a file.
     pub(crate) async fn manifest(&self, name: &ArchiveName) -> Result<Manifest, ArchiveError> {
-        Ok(within(self.store.manifest(&Source::File(name.file)))
-            .await?
-            .0)
+        Ok(
+            with_store_timeout(self.store.manifest(&Source::File(name.file)))
+                .await?
+                .0,
+        )
     }
 
     /// Reads a file directly from the data nodes into `path`, for when the metadata nodes no longer know it.
@@ -392,12 +403,16 @@ impl Buckets {
     }
 
     /// Reads only a segment's header, so that an invalid file can be rejected without a full download.
-    pub(crate) async fn start_of(
+    pub(crate) async fn read_header(
         &self,
         name: &ArchiveName,
         chain: &ChainId,
     ) -> Result<SegmentStart, ArchiveError> {
-        let bytes = collect(self.get(name, Some(0..START), START).await?).await?;
+        let bytes = read_to_end(
+            self.get(name, Some(0..HEADER_READ_BYTES), HEADER_READ_BYTES)
+                .await?,
+        )
+        .await?;
         Ok(SegmentReader::open(&bytes[..], chain)?.start().clone())
     }
 
@@ -412,10 +427,10 @@ impl Buckets {
         let whole = self.get(name, None, u64::MAX).await?;
         let size = whole.size();
 
-        let mut wanted = TABLE;
+        let mut wanted = TABLE_READ_BYTES;
         let table = loop {
             let end = size.saturating_sub(wanted)..size;
-            let bytes = collect(whole.range(end)?).await?;
+            let bytes = read_to_end(whole.range(end)?).await?;
             match SegmentTable::read(&bytes)? {
                 Ok(table) => break table,
                 Err(more) if more > wanted && more <= MAX_TABLE_BYTES.min(size) => wanted = more,
@@ -424,7 +439,7 @@ impl Buckets {
         };
 
         let place = table.place(height).ok_or_else(missing)?;
-        let bytes = collect(
+        let bytes = read_to_end(
             self.get(name, Some(place.bytes.clone()), MAX_BLOCK_RUN_BYTES)
                 .await?,
         )
@@ -457,18 +472,18 @@ impl Buckets {
         &self,
         name: &ArchiveName,
         path: &Path,
-        (max, room): (u64, u64),
+        (max, free_bytes): (u64, u64),
         read: impl FnOnce(Pipe) -> Result<T, ArchiveError> + Send + 'static,
     ) -> Result<T, ArchiveError> {
         let mut download = self.get(name, None, max).await?;
-        if download.length() > room {
+        if download.length() > free_bytes {
             return Err(ArchiveError::Io(std::io::ErrorKind::StorageFull.into()));
         }
 
         let mut file = File::create(path).await?;
         let (parts, pipe) = Pipe::new();
         let reading = wmall_tasks::blocking(move || read(pipe));
-        while let Some(part) = within(download.next()).await? {
+        while let Some(part) = with_store_timeout(download.next()).await? {
             file.write_all(&part).await?;
             // The reader may finish before the end of the file.
             let _ = parts.send(part).await;
@@ -481,7 +496,7 @@ impl Buckets {
 
     /// Downloads a small file of at most `max` bytes into memory.
     pub(crate) async fn read(&self, name: &ArchiveName, max: u64) -> Result<Vec<u8>, ArchiveError> {
-        collect(self.get(name, None, max).await?).await
+        read_to_end(self.get(name, None, max).await?).await
     }
 
     /// Starts downloading a file or a range of it. Fails if that is longer than `max` bytes.
@@ -497,7 +512,7 @@ impl Buckets {
             .filter(|_| !matches!(name.kind, Kind::Checkpoint | Kind::Epoch))
         {
             Some(keys) => keys.get(name.file, range).await?,
-            None => within(self.store.get(&Source::File(name.file), range)).await?,
+            None => with_store_timeout(self.store.get(&Source::File(name.file), range)).await?,
         };
 
         match download.length() {
@@ -519,12 +534,15 @@ impl Buckets {
             let until = ArchiveName::before(*kind, before)?;
             let mut after = None;
             loop {
-                let listing =
-                    self.store
-                        .list(self.short.clone(), kind.prefix().into(), after, PAGE);
-                let (entries, goes_on) = within(listing).await?;
+                let listing = self.store.list(
+                    self.short_term.clone(),
+                    kind.prefix().into(),
+                    after,
+                    LIST_PAGE_SIZE,
+                );
+                let (entries, has_more) = with_store_timeout(listing).await?;
                 after = entries.last().map(|entry| entry.name.clone());
-                let is_last = !goes_on || after.as_ref().is_none_or(|last| *last >= until);
+                let is_last = !has_more || after.as_ref().is_none_or(|last| *last >= until);
 
                 for entry in entries.into_iter().filter(|entry| entry.name < until) {
                     self.remove_one(entry).await?;
@@ -538,11 +556,13 @@ impl Buckets {
     }
 
     async fn remove_one(&self, entry: ObjectEntry) -> Result<(), ArchiveError> {
-        let is_it = Condition::Match(entry.record.file);
-        match within(
-            self.store
-                .remove(self.short.clone(), entry.name, is_it, false),
-        )
+        let if_unchanged = Condition::Match(entry.record.file);
+        match with_store_timeout(self.store.remove(
+            self.short_term.clone(),
+            entry.name,
+            if_unchanged,
+            false,
+        ))
         .await
         {
             // Another validator has already removed or replaced the object.
@@ -564,8 +584,8 @@ impl Buckets {
     }
 }
 
-async fn collect(download: Download) -> Result<Vec<u8>, ArchiveError> {
+async fn read_to_end(download: Download) -> Result<Vec<u8>, ArchiveError> {
     let mut bytes = Vec::new();
-    within(download.copy_to(&mut bytes, None)).await?;
+    with_store_timeout(download.copy_to(&mut bytes, None)).await?;
     Ok(bytes)
 }

@@ -12,11 +12,11 @@ use wmall_client_store::Client;
 use wmall_proto::{BucketName, ObjectName};
 use wmall_transport::progress;
 
-use super::calls::within;
+use super::calls::with_store_timeout;
 use super::error::ArchiveError;
 
 /// Number of names in one page of a listing.
-pub(crate) const PAGE: u32 = 100;
+pub(crate) const LIST_PAGE_SIZE: u32 = 100;
 
 /// How long a listing may take to return a page or the next usable file.
 pub(crate) const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -112,7 +112,8 @@ pub(crate) struct Candidates<'a> {
 
 impl<'a> Candidates<'a> {
     pub(crate) fn new(
-        (store, reported): (&'a Client, &'a ReportedNames),
+        store: &'a Client,
+        reported: &'a ReportedNames,
         buckets: impl IntoIterator<Item = &'a BucketName>,
         prefix: String,
         (from, until): (Option<ObjectName>, Option<ObjectName>),
@@ -133,25 +134,25 @@ impl<'a> Candidates<'a> {
     /// Returns the next file, or `None` at the end of the listing.
     pub(crate) async fn next(&mut self) -> Result<Option<StoredFile>, ArchiveError> {
         loop {
-            if let Some(placed) = self.page.pop_front() {
-                return Ok(Some(placed));
+            if let Some(stored) = self.page.pop_front() {
+                return Ok(Some(stored));
             }
             let Some(bucket) = self.buckets.front() else {
                 return Ok(None);
             };
 
-            let (mut entries, goes_on) = within(self.store.list(
+            let (mut entries, has_more) = with_store_timeout(self.store.list(
                 (*bucket).clone(),
                 self.prefix.clone(),
                 self.after.clone(),
-                PAGE,
+                LIST_PAGE_SIZE,
             ))
             .await?;
 
             self.after = entries.last().map(|entry| entry.name.clone());
             let listed = entries.len();
             entries.retain(|entry| self.until.as_ref().is_none_or(|until| entry.name < *until));
-            if !goes_on || entries.len() < listed || entries.is_empty() {
+            if !has_more || entries.len() < listed || entries.is_empty() {
                 self.buckets.pop_front();
                 self.after.clone_from(&self.from);
             }
@@ -177,9 +178,9 @@ impl<'a> Candidates<'a> {
         fits: impl Fn(&ArchiveName) -> bool,
     ) -> Result<Option<StoredFile>, ArchiveError> {
         let until = Instant::now() + LISTING_TIME_LIMIT;
-        while let Some(placed) = self.next_before(until).await? {
-            if fits(&placed.name) {
-                return Ok(Some(placed));
+        while let Some(stored) = self.next_before(until).await? {
+            if fits(&stored.name) {
+                return Ok(Some(stored));
             }
         }
         Ok(None)
@@ -211,13 +212,13 @@ impl<'a> Candidates<'a> {
 
     /// Passes each file to `take`, in name order. Stops early, without an error, after [`LISTING_TIME_LIMIT`], because a
     /// hostile validator may have added any number of invalid names.
-    pub(crate) async fn each(
+    pub(crate) async fn for_each(
         mut self,
         mut take: impl FnMut(StoredFile),
     ) -> Result<(), ArchiveError> {
         let until = Instant::now() + LISTING_TIME_LIMIT;
-        while let Some(placed) = self.next_before(until).await? {
-            take(placed);
+        while let Some(stored) = self.next_before(until).await? {
+            take(stored);
         }
         Ok(())
     }
@@ -228,16 +229,16 @@ impl<'a> Candidates<'a> {
         fits: impl Fn(&ArchiveName) -> bool,
     ) -> Result<Vec<StoredFile>, ArchiveError> {
         let mut newest = VecDeque::new();
-        let add = |placed: StoredFile| {
-            if fits(&placed.name) {
-                newest.push_back(placed);
+        let add = |stored: StoredFile| {
+            if fits(&stored.name) {
+                newest.push_back(stored);
             }
             if newest.len() > MAX_CANDIDATES {
                 newest.pop_front();
             }
         };
 
-        self.each(add).await?;
+        self.for_each(add).await?;
         Ok(newest.into())
     }
 }

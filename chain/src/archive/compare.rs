@@ -17,19 +17,19 @@ use super::buckets::Buckets;
 use super::candidates::{MAX_CANDIDATES, NameSet};
 use super::context::ArchiveContext;
 use super::error::ArchiveError;
-use super::proofs::{follow, local_client, read_proof};
+use super::proofs::{follow_epochs, local_client, read_proof};
 use super::{ArchiveEvent, Notifier};
 
-const INTERVAL: Duration = Duration::from_secs(5);
+const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a starting validator retries an unreachable store before it votes without the archive.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(8);
 /// The timeout of one comparison. The store may answer slowly, or hold any number of invalid files.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for reading one certificate.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long unreadable files or a flood of invalid ones may keep a validator from archiving.
-const INCOMPLETE_FOR: Duration = Duration::from_secs(300);
-const RETRY: Duration = Duration::from_millis(500);
+const MAX_INCOMPLETE_TIME: Duration = Duration::from_secs(300);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The state that carries over between comparisons.
 struct Comparison<'a> {
@@ -54,7 +54,8 @@ struct Comparison<'a> {
 /// `first` receives the result of the first comparison, or is dropped if the store is unreachable. Later
 /// results go to `notify`.
 pub(super) async fn compare(
-    (context, buckets): (&ArchiveContext, &Buckets),
+    context: &ArchiveContext,
+    buckets: &Buckets,
     archived: Sequence,
     first: oneshot::Sender<Vec<CertifiedCheckpoint>>,
     notify: &Notifier,
@@ -77,22 +78,22 @@ pub(super) async fn compare(
     let mut has_succeeded = false;
     let mut failing_since = started;
     while context.ledger.fork().is_none() {
-        let outcome = timeout(TIMEOUT, comparison.run())
+        let outcome = timeout(COMPARE_TIMEOUT, comparison.run())
             .await
-            .unwrap_or(Err(ArchiveError::Late(TIMEOUT)));
+            .unwrap_or(Err(ArchiveError::Late(COMPARE_TIMEOUT)));
 
         if !comparison.has_listed || outcome.is_ok() {
             failing_since = Instant::now();
         }
         // Files that were not examined are tried again in later runs.
-        let outcome = if failing_since.elapsed() < INCOMPLETE_FOR {
+        let outcome = if failing_since.elapsed() < MAX_INCOMPLETE_TIME {
             outcome
         } else {
             Ok(())
         };
 
         let is_progressing =
-            comparison.has_read && matches!(outcome, Err(ArchiveError::Late(TIMEOUT)));
+            comparison.has_read && matches!(outcome, Err(ArchiveError::Late(COMPARE_TIMEOUT)));
         let is_unreachable = !is_progressing && started.elapsed() >= UNREACHABLE_AFTER;
         let newer = comparison.newer.clone();
 
@@ -117,9 +118,9 @@ pub(super) async fn compare(
         }
 
         tokio::time::sleep(if has_succeeded {
-            buckets.interval(INTERVAL)
+            buckets.interval(COMPARE_INTERVAL)
         } else {
-            RETRY
+            RETRY_DELAY
         })
         .await;
     }
@@ -129,7 +130,7 @@ impl Comparison<'_> {
     async fn run(&mut self) -> Result<(), ArchiveError> {
         self.has_listed = false;
         self.has_read = false;
-        self.settle()?;
+        self.check_reached_certificates()?;
 
         let mut failure = None;
         loop {
@@ -145,13 +146,13 @@ impl Comparison<'_> {
                 .await?;
             self.has_listed = true;
 
-            for placed in found.iter().rev() {
-                let examined = timeout(READ_TIMEOUT, self.examine(&placed.name)).await;
+            for stored in found.iter().rev() {
+                let examined = timeout(READ_TIMEOUT, self.examine(&stored.name)).await;
                 match examined.unwrap_or(Err(ArchiveError::Late(READ_TIMEOUT))) {
                     Err(error @ ArchiveError::Conflict(_)) => return Err(error),
                     Err(error) if !error.is_permanent() => failure = Some(error),
                     _ => {
-                        self.seen.add(placed.name);
+                        self.seen.add(stored.name);
                         self.has_read = true;
                     }
                 }
@@ -162,7 +163,7 @@ impl Comparison<'_> {
             }
         }
 
-        self.settle()?;
+        self.check_reached_certificates()?;
         failure.map_or(Ok(()), Err)?;
 
         if let Some(open) = self
@@ -181,7 +182,7 @@ impl Comparison<'_> {
     }
 
     /// Checks the certificates that the local chain has reached by now against its blocks.
-    fn settle(&mut self) -> Result<(), ArchiveError> {
+    fn check_reached_certificates(&mut self) -> Result<(), ArchiveError> {
         let stable = self.stable();
         self.newer
             .sort_by_key(|certified| certified.checkpoint.sequence);
@@ -253,7 +254,7 @@ impl Comparison<'_> {
             Some((_, client)) => client.clone(),
             None => local_client(&self.context.ledger, oldest).ok_or_else(retired)?,
         };
-        follow(epoch, self.buckets, &mut client).await?;
+        follow_epochs(epoch, self.buckets, &mut client).await?;
         let checked = client.check(certified, &Zip215);
         self.clients.insert(epoch, client);
         checked.map_err(|why| ArchiveError::NotProven(why.to_string()))

@@ -22,7 +22,7 @@ impl ArchiveContext {
     ///
     /// Returns `None` if the validator must not write: it is a follower, has diverged, or is not known to agree
     /// with the archive.
-    pub(super) fn turn(&self, first: Sequence) -> Option<Duration> {
+    pub(super) fn write_delay(&self, first: Sequence) -> Option<Duration> {
         let Self {
             ledger,
             consensus,
@@ -36,7 +36,7 @@ impl ArchiveContext {
         let delay_ms = turn_delay_ms(
             first,
             report.seat?,
-            report.size,
+            report.validator_count,
             ledger.config.checkpoint_interval,
         );
         Some(Duration::from_millis(delay_ms))

@@ -19,11 +19,11 @@ use crate::storage::block_log::BlockLog;
 use crate::storage::file_id::file_id;
 
 /// The file that records where the draft starts.
-const START: &str = "start";
+const START_FILE: &str = "start";
 
 /// The state of a draft after it has been extended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Extent {
+pub(super) enum DraftStatus {
     /// The draft has all final blocks and is not full.
     Open,
     /// The draft is full, and must be sealed with this block as its last.
@@ -46,11 +46,12 @@ impl Draft {
     /// Starts an empty draft after the last sealed segment, or at block 1 if that position is unknown.
     pub(super) fn open(
         directory: &Path,
-        (chain, time): (&ChainId, Time),
+        chain: &ChainId,
+        time: Time,
         blocks: &BlockLog,
     ) -> Result<Self, ArchiveError> {
         fs::create_dir_all(directory)?;
-        let known: Option<SegmentStart> = match fs::read(directory.join(START)) {
+        let known: Option<SegmentStart> = match fs::read(directory.join(START_FILE)) {
             Ok(bytes) => decode(&bytes).ok(),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(error.into()),
@@ -80,7 +81,7 @@ impl Draft {
     /// Restarts the draft at a later segment boundary, and records that durably. All earlier blocks must be
     /// in sealed segments.
     pub(super) fn begin_at(&mut self, start: SegmentStart) -> Result<(), ArchiveError> {
-        write_durably(&self.directory, START, &encode(&start), 0o644)?;
+        write_durably(&self.directory, START_FILE, &encode(&start), 0o644)?;
         *self = Self::begin(&self.directory, &self.chain, start)?;
         Ok(())
     }
@@ -151,18 +152,18 @@ impl Draft {
         blocks: &BlockLog,
         last: Sequence,
         rule: (&ArchiveRule, u64),
-    ) -> Result<Extent, ArchiveError> {
+    ) -> Result<DraftStatus, ArchiveError> {
         while !self.is_full(rule) {
             let next = self.last().next();
             if next < blocks.first() {
-                return Ok(Extent::Lacks(next));
+                return Ok(DraftStatus::Lacks(next));
             }
             if next > last {
-                return Ok(Extent::Open);
+                return Ok(DraftStatus::Open);
             }
             self.add(blocks.read(next)?.ok_or(ArchiveError::Block(next))?)?;
         }
-        Ok(Extent::Full(self.last()))
+        Ok(DraftStatus::Full(self.last()))
     }
 
     /// Adds blocks that precede the block log, for as long as they match the log's history tree. Returns

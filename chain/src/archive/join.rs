@@ -30,15 +30,15 @@ const SEGMENT_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 impl Archiver {
     /// Takes one step towards completing a draft that needs block `lacking`. Returns true if the next round
     /// should start immediately.
-    pub(super) async fn join(&mut self, lacking: Sequence) -> Result<bool, ArchiveError> {
+    pub(super) async fn resume_draft(&mut self, lacking: Sequence) -> Result<bool, ArchiveError> {
         let persisted = self.context.consensus.persisted();
         if persisted > self.archived {
             self.archived = persisted;
             (self.notify)(ArchiveEvent::Archived(persisted));
         }
 
-        self.due = None;
-        self.due_since = None;
+        self.pending = None;
+        self.pending_since = None;
         self.tail = None;
 
         if let Some(start) = self

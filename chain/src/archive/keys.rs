@@ -15,7 +15,7 @@ use wmall_proto::rpc::Condition;
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
 use wmall_rbft::{Epoch, PublicKey, Sequence};
 
-use super::calls::within;
+use super::calls::with_store_timeout;
 use super::error::ArchiveError;
 use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
@@ -26,48 +26,49 @@ const MAX_RECORD_BYTES: u64 = 1 << 20;
 const MAX_KEYS_PER_EPOCH: usize = 4;
 
 /// The epoch and the slot of a record.
-type Place = (Epoch, u32);
-type Trusted = BTreeMap<Epoch, Vec<[u8; 32]>>;
+type RecordSlot = (Epoch, u32);
+type KeysByEpoch = BTreeMap<Epoch, Vec<[u8; 32]>>;
 
 /// The records in the store.
 #[derive(Default)]
-struct Listed {
-    files: BTreeMap<Place, FileId>,
+struct RecordListing {
+    files: BTreeMap<RecordSlot, FileId>,
     /// The records that could not be downloaded during this listing.
-    unread: BTreeSet<Place>,
+    unread: BTreeSet<RecordSlot>,
 }
 
-fn slots_of(epoch: Epoch) -> RangeInclusive<Place> {
+fn slots_of(epoch: Epoch) -> RangeInclusive<RecordSlot> {
     (epoch, 0)..=(epoch, u32::MAX)
 }
 
 /// Whether `epoch` needs another record: its own key is not in `known`, or its records omit a known
 /// key of an earlier epoch. `passed` holds the keys in the epoch's records.
-fn is_incomplete(epoch: Epoch, passed: &Trusted, known: &Trusted) -> bool {
-    let lacks = |(of, keys): (&Epoch, &Vec<[u8; 32]>)| {
-        let has = passed.get(of).map_or(&[][..], Vec::as_slice);
+fn is_incomplete(epoch: Epoch, passed: &KeysByEpoch, known: &KeysByEpoch) -> bool {
+    let lacks = |(key_epoch, keys): (&Epoch, &Vec<[u8; 32]>)| {
+        let has = passed.get(key_epoch).map_or(&[][..], Vec::as_slice);
         has.len() < MAX_KEYS_PER_EPOCH && keys.iter().any(|key| !has.contains(key))
     };
     !known.contains_key(&epoch) || known.range(..epoch).any(lacks)
 }
 
-fn object((epoch, slot): Place) -> String {
+fn object_name((epoch, slot): RecordSlot) -> String {
     format!("{PREFIX}{:020}-{slot:010}", epoch.0)
 }
 
-fn place_of(name: &str) -> Option<Place> {
+fn parse_object_name(name: &str) -> Option<RecordSlot> {
     let (epoch, slot) = name.strip_prefix(PREFIX)?.split_once('-')?;
-    Some((Epoch(epoch.parse().ok()?), slot.parse().ok()?)).filter(|place| object(*place) == name)
+    Some((Epoch(epoch.parse().ok()?), slot.parse().ok()?))
+        .filter(|place| object_name(*place) == name)
 }
 
 /// The validators of each epoch in the local history, with the last block of every epoch except the
 /// newest.
-struct Epochs {
+struct EpochMembership {
     members: Vec<Vec<PublicKey>>,
     ends: Vec<Sequence>,
 }
 
-impl Epochs {
+impl EpochMembership {
     fn of(ledger: &Ledger) -> Result<Self, ArchiveError> {
         let genesis: Genesis = decode(&ledger.genesis).map_err(std::io::Error::other)?;
         let ended = ledger
@@ -96,32 +97,37 @@ impl Epochs {
 }
 
 /// A channel's key records in the store.
-pub(super) struct Keys<'a> {
+pub(super) struct ChannelKeys<'a> {
     pub(super) store: &'a Client,
     pub(super) bucket: &'a BucketName,
     pub(super) records: &'a KeyRecords,
 }
 
-impl Keys<'_> {
+impl ChannelKeys<'_> {
     /// Lists the records, and reads the new ones.
-    async fn list(&self) -> Result<Listed, ArchiveError> {
-        let mut listed = Listed::default();
+    async fn list(&self) -> Result<RecordListing, ArchiveError> {
+        let mut listed = RecordListing::default();
         let mut after = None;
         loop {
-            let (page, more) =
-                within(
-                    self.store
-                        .list(self.bucket.clone(), PREFIX.into(), after, 1000),
-                )
-                .await?;
+            let (page, more) = with_store_timeout(self.store.list(
+                self.bucket.clone(),
+                PREFIX.into(),
+                after,
+                1000,
+            ))
+            .await?;
             after = page.last().map(|entry| entry.name.clone());
 
             for entry in page {
-                let (Some(place), file) = (place_of(entry.name.as_str()), entry.record.file) else {
+                let (Some(place), file) =
+                    (parse_object_name(entry.name.as_str()), entry.record.file)
+                else {
                     continue;
                 };
                 if entry.record.size <= MAX_RECORD_BYTES && !self.records.has_seen(&file) {
-                    match within(self.store.read(&Source::File(file), MAX_RECORD_BYTES)).await {
+                    match with_store_timeout(self.store.read(&Source::File(file), MAX_RECORD_BYTES))
+                        .await
+                    {
                         Ok(bytes) => self.records.add(file, &bytes)?,
                         Err(error) => {
                             tracing::warn!(%error, record = %entry.name, "cannot read a key record of the channel");
@@ -139,11 +145,19 @@ impl Keys<'_> {
     }
 
     /// Stores a record in its epoch's first free slot, unless another validator takes that slot first.
-    async fn put(&self, listed: &Listed, epoch: Epoch, bytes: &[u8]) -> Result<(), ArchiveError> {
+    async fn put(
+        &self,
+        listed: &RecordListing,
+        epoch: Epoch,
+        bytes: &[u8],
+    ) -> Result<(), ArchiveError> {
         let slot = (0..u32::MAX)
             .find(|slot| !listed.files.contains_key(&(epoch, *slot)))
             .unwrap_or_default();
-        let object = Some((self.bucket.clone(), ObjectName::new(object((epoch, slot)))?));
+        let object = Some((
+            self.bucket.clone(),
+            ObjectName::new(object_name((epoch, slot)))?,
+        ));
         let options = PutOptions {
             object,
             chunk_size: Some(CHUNK_SIZE),
@@ -151,7 +165,7 @@ impl Keys<'_> {
             ..PutOptions::default()
         };
 
-        match within(self.store.put(&mut &*bytes, &options)).await {
+        match with_store_timeout(self.store.put(&mut &*bytes, &options)).await {
             Err(ArchiveError::Store(error)) if error.code() == ErrorCode::PreconditionFailed => {
                 Ok(())
             }
@@ -167,7 +181,7 @@ impl Keys<'_> {
     ) -> Result<Download, ArchiveError> {
         let listed = self.list().await?;
         let keys = Some(self.records.all_keys()).filter(|keys| keys.count() > 0);
-        let download = within(self.store.get_sealed(
+        let download = with_store_timeout(self.store.get_sealed(
             file,
             range,
             keys.ok_or(ArchiveError::NoKey(None))?,
@@ -178,7 +192,7 @@ impl Keys<'_> {
         // missing key, so that the file is not rejected permanently.
         let missing = (!self.records.has_history()).then_some(Epoch(0));
         if let Some(epoch) = missing.or(listed.unread.first().map(|(epoch, _)| *epoch)) {
-            match within(download.range(0..1)?.next()).await {
+            match with_store_timeout(download.range(0..1)?.next()).await {
                 Err(ArchiveError::Store(error)) if error.is_undecryptable() => {
                     return Err(ArchiveError::NoKey(Some(epoch)));
                 }
@@ -189,12 +203,12 @@ impl Keys<'_> {
     }
 
     /// Returns the keys from the records that a member has signed, the preferred one of each epoch first.
-    fn trusted<'l>(
+    fn trusted_keys<'l>(
         &self,
-        listed: impl IntoIterator<Item = (&'l Place, &'l FileId)>,
-        epochs: &Epochs,
-    ) -> Trusted {
-        let mut trusted = Trusted::new();
+        listed: impl IntoIterator<Item = (&'l RecordSlot, &'l FileId)>,
+        epochs: &EpochMembership,
+    ) -> KeysByEpoch {
+        let mut trusted = KeysByEpoch::new();
         for ((epoch, _), file) in listed {
             let record = self
                 .records
@@ -203,12 +217,12 @@ impl Keys<'_> {
             let record = record.filter(|record| epochs.members(*epoch).contains(&record.signer));
 
             // A member that is about to leave must not choose the key of a later epoch.
-            for (of, secret) in record
+            for (key_epoch, secret) in record
                 .into_iter()
                 .flat_map(|record| record.secrets)
                 .filter(|(of, _)| of <= epoch)
             {
-                let keys = trusted.entry(of).or_default();
+                let keys = trusted.entry(key_epoch).or_default();
                 if keys.len() < MAX_KEYS_PER_EPOCH && !keys.contains(&secret) {
                     keys.push(secret);
                 }
@@ -219,12 +233,12 @@ impl Keys<'_> {
 
     /// Returns the key that encrypts a file whose last block is `height`. First writes any key
     /// records that the store lacks.
-    pub(super) async fn sealing(
+    pub(super) async fn sealing_key(
         &self,
         ledger: &Ledger,
         height: Sequence,
     ) -> Result<SealKeys, ArchiveError> {
-        let epochs = Epochs::of(ledger)?;
+        let epochs = EpochMembership::of(ledger)?;
         let mut listed = self.list().await?;
 
         // A restore of the store's metadata loses records, and files that can be salvaged still need them.
@@ -238,13 +252,13 @@ impl Keys<'_> {
 
         let wanted = Epoch(epochs.ends.partition_point(|end| *end < height) as u64);
         let own = self.records.own_key();
-        let mut known = self.trusted(&listed.files, &epochs);
+        let mut known = self.trusted_keys(&listed.files, &epochs);
         for epoch in (0..=wanted.0)
             .map(Epoch)
             .filter(|epoch| epochs.members(*epoch).contains(&own))
         {
             // A new member may have written an epoch's first record, without the earlier keys.
-            let passed = self.trusted(listed.files.range(slots_of(epoch)), &epochs);
+            let passed = self.trusted_keys(listed.files.range(slots_of(epoch)), &epochs);
             if listed.unread.range(slots_of(epoch)).next().is_none()
                 && is_incomplete(epoch, &passed, &known)
             {
@@ -263,14 +277,14 @@ impl Keys<'_> {
                 )
                 .await?;
                 listed = self.list().await?;
-                known = self.trusted(&listed.files, &epochs);
+                known = self.trusted_keys(&listed.files, &epochs);
             }
         }
 
         // The other validators may use the key of a record that this validator could not read, so
         // ignore the records after it.
         if let Some(unread) = listed.unread.range(slots_of(wanted)).next() {
-            known = self.trusted(listed.files.range(..unread), &epochs);
+            known = self.trusted_keys(listed.files.range(..unread), &epochs);
         }
         let secret = known.get(&wanted).and_then(|keys| keys.first());
         Ok(SealKeys::new([
@@ -284,16 +298,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_added_until_every_earlier_key_is_passed_on() {
+    fn epoch_is_incomplete_without_earlier_keys() {
         let keys = |first: &[u8], has_own: bool| {
             let own = has_own.then(|| (Epoch(1), vec![[9; 32]]));
-            Trusted::from_iter(
+            KeysByEpoch::from_iter(
                 own.into_iter()
                     .chain([(Epoch(0), first.iter().map(|key| [*key; 32]).collect())]),
             )
         };
 
-        assert!(is_incomplete(Epoch(1), &Trusted::new(), &keys(&[1], false)));
+        assert!(is_incomplete(
+            Epoch(1),
+            &KeysByEpoch::new(),
+            &keys(&[1], false)
+        ));
         let lacks = |passed| is_incomplete(Epoch(1), &keys(passed, true), &keys(&[1, 2], true));
         assert_eq!(
             [&[][..], &[1], &[2, 1], &[3, 4, 5, 6]].map(lacks),

@@ -7,15 +7,18 @@
 use wmall_client_store::{Client, ClientConfig, ClientError};
 use wmall_proto::{NodeName, Release, RpcError};
 
-use super::PAUSE;
+use super::RETRY_DELAY;
 
 /// Returns an error once the store reports a feature level that this release does not support. Otherwise it
 /// never returns.
-pub(crate) async fn outgrown(store: Option<ClientConfig>, name: &NodeName) -> RpcError {
+pub(crate) async fn wait_for_unsupported_level(
+    store: Option<ClientConfig>,
+    name: &NodeName,
+) -> RpcError {
     while let Some(store) = &store {
         match level_of(store).await {
             // The archiver reports an unreachable store.
-            Ok(0) | Err(_) => tokio::time::sleep(PAUSE).await,
+            Ok(0) | Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             Ok(level) => match Release::own().check(name, level) {
                 Ok(()) => break,
                 Err(refused) => return refused,

@@ -56,26 +56,26 @@ use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
 use buckets::Buckets;
 use candidates::{NameSet, PAGE_TIMEOUT, StoredFile};
-use draft::{Draft, Extent};
+use draft::{Draft, DraftStatus};
 use error::ArchiveError;
 use proofs::put_proof;
-use scan::Sealed;
+use scan::SealedArchive;
 use status::ArchivePart;
 
 pub(crate) use self::catalog::Catalog;
 pub(crate) use self::context::ArchiveContext;
-pub(crate) use self::level::outgrown;
+pub(crate) use self::level::wait_for_unsupported_level;
 pub(crate) use self::reader::ArchiveReader;
 pub(crate) use self::snapshot_files::read_index;
 pub(crate) use self::snapshots::archive_snapshots;
 pub(crate) use self::status::ArchiveStatus;
 
 /// Interval between polls of the chain and the store.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between checks that the tail is still in the store.
-const CHECK_TAIL: Duration = Duration::from_secs(3);
+const TAIL_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// Delay before retrying after an error.
-const PAUSE: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Time limit for removing outdated tails in one round. A hostile validator may have added any number of
 /// names among them.
 const TAIL_REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -84,7 +84,7 @@ const TAIL_AFTER_MS: u64 = 5_000;
 
 /// A locally built segment or tail that has yet to be archived.
 #[derive(Clone)]
-struct Due {
+struct PendingFile {
     name: ArchiveName,
     path: PathBuf,
     /// The certified checkpoint at the file's last block, if it was the newest one when the file was cut.
@@ -100,7 +100,7 @@ pub(crate) struct Archiver {
     buckets: Arc<Buckets>,
     catalog: Arc<Catalog>,
     /// The genesis time.
-    time: Time,
+    genesis_time: Time,
     /// The open segment. `None` while a blocking thread owns it, and after an error, which causes a rebuild.
     draft: Option<Draft>,
     /// The highest block that this validator has seen archived.
@@ -108,9 +108,9 @@ pub(crate) struct Archiver {
     /// The newest tail of the open segment that this process has verified in the store.
     tail: Option<ArchiveName>,
     check_tail_at: Instant,
-    due: Option<Due>,
+    pending: Option<PendingFile>,
     /// When the current wait for a file to be archived began. This validator's turn is counted from then.
-    due_since: Option<Instant>,
+    pending_since: Option<Instant>,
     /// The height below which tails are outdated, and the time at which they became so.
     outdated: Option<(Sequence, Instant)>,
     /// Tails and segments whose content does not match their names.
@@ -135,7 +135,7 @@ pub(crate) type Notifier = Arc<dyn Fn(ArchiveEvent) + Send + Sync>;
 pub(crate) struct ArchiveSettings {
     pub(crate) rule: ArchiveRule,
     /// The genesis time.
-    pub(crate) time: Time,
+    pub(crate) genesis_time: Time,
     pub(crate) store: ClientConfig,
     pub(crate) peers: Arc<Peers>,
     pub(crate) clock: Arc<Clock>,
@@ -153,7 +153,7 @@ pub(crate) struct ArchiveSettings {
 pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings: ArchiveSettings) {
     let ArchiveSettings {
         rule,
-        time,
+        genesis_time: time,
         store,
         peers,
         clock,
@@ -171,7 +171,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         }
         // Closing the channel lets consensus start without the archive.
         newer_certificates = oneshot::channel().0;
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     };
 
     // The records of epochs before the first local block are already archived, because an epoch's record is
@@ -194,13 +194,13 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         rule,
         buckets: buckets.clone(),
         catalog: catalog.clone(),
-        time,
+        genesis_time: time,
         draft: None,
         archived,
         tail: None,
         check_tail_at: Instant::now(),
-        due: None,
-        due_since: None,
+        pending: None,
+        pending_since: None,
         // The writer of the newest tail may have stopped before removing the older tails.
         outdated: Some((archived, Instant::now())),
         invalid: NameSet::default(),
@@ -211,7 +211,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
 
     let buckets = &*buckets;
     let catalog = &*catalog;
-    let sealed = Sealed {
+    let sealed = SealedArchive {
         context: &context,
         reader: &reader,
         index: &index,
@@ -223,7 +223,8 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
     tokio::join!(
         Box::pin(archiver.run()),
         Box::pin(compare::compare(
-            (&context, buckets),
+            &context,
+            buckets,
             archived,
             newer_certificates,
             &notify
@@ -252,24 +253,25 @@ impl Archiver {
 
             let pause = match outcome {
                 Ok(true) => Duration::ZERO,
-                Ok(false) => POLL,
-                Err(_) => PAUSE,
+                Ok(false) => POLL_INTERVAL,
+                Err(_) => RETRY_DELAY,
             };
             tokio::time::sleep(pause).await;
 
             // An idle chain has nothing to archive, but its tail is still checked.
-            let is_tidy = self
+            let has_nothing_to_remove = self
                 .outdated
-                .is_none_or(|(before, _)| self.context.turn(before).is_none());
-            let is_done = self.verified().0 >= heights.borrow_and_update().stable && is_tidy;
+                .is_none_or(|(before, _)| self.context.write_delay(before).is_none());
+            let is_done = self.verified_height().0 >= heights.borrow_and_update().stable
+                && has_nothing_to_remove;
             if is_done && matches!(outcome, Ok(false)) {
-                let _ = tokio::time::timeout(CHECK_TAIL, heights.changed()).await;
+                let _ = tokio::time::timeout(TAIL_CHECK_INTERVAL, heights.changed()).await;
             }
         }
     }
 
     /// Returns the last block that this process has verified in the store, in a tail or a sealed segment.
-    fn verified(&self) -> Sequence {
+    fn verified_height(&self) -> Sequence {
         let sealed = self
             .draft
             .as_ref()
@@ -284,13 +286,14 @@ impl Archiver {
     ) -> Result<T, ArchiveError> {
         let known = self.draft.take();
         let ledger = self.context.ledger.clone();
-        let time = self.time;
+        let time = self.genesis_time;
         let stepped = wmall_tasks::blocking(move || {
             let mut draft = match known {
                 Some(draft) => draft,
                 None => Draft::open(
                     &ledger.directory.join("archive"),
-                    (&ledger.chain, time),
+                    &ledger.chain,
+                    time,
                     &ledger.blocks,
                 )?,
             };
@@ -322,7 +325,7 @@ impl Archiver {
 
         let stable = Sequence(self.context.ledger.heights().stable);
         // A channel's new members need the next epoch's keys even if it has no block yet.
-        if self.context.turn(stable).is_some() {
+        if self.context.write_delay(stable).is_some() {
             self.buckets
                 .sealing_key(&self.context.ledger, stable.next())
                 .await?;
@@ -335,10 +338,10 @@ impl Archiver {
                 draft.extend(&ledger.blocks, stable, (&rule, interval))
             })
             .await?;
-        if let Extent::Lacks(block) = extent {
+        if let DraftStatus::Lacks(block) = extent {
             // Stop reporting a stale segment start, which could outvote the current one of other validators.
             self.context.status.record_segment(None);
-            return self.join(block).await;
+            return self.resume_draft(block).await;
         }
 
         let Some(start) = self.draft.as_ref().map(|draft| draft.start().clone()) else {
@@ -348,31 +351,31 @@ impl Archiver {
         self.context.status.record_segment(Some(start));
         self.check_tail(first).await?;
 
-        if let Extent::Full(last) = extent {
-            if !self.keep(Kind::Segment, last).await? {
+        if let DraftStatus::Full(last) = extent {
+            if !self.ensure_archived(Kind::Segment, last).await? {
                 return Ok(false);
             }
             self.with_draft(|draft, _| draft.seal()).await?;
             return Ok(true);
         }
 
-        if stable <= self.verified() || self.accept_peer_tail(stable).await? {
+        if stable <= self.verified_height() || self.accept_peer_tail(stable).await? {
             return Ok(false);
         }
 
         let oldest = self
             .draft
             .as_ref()
-            .and_then(|draft| draft.time_of(self.verified().next()));
+            .and_then(|draft| draft.time_of(self.verified_height().next()));
         // Block times can be ahead of the clock if the clocks were set back.
         let age = oldest.map_or(0, |time| self.clock.now().0.abs_diff(time.0));
         if age >= TAIL_AFTER_MS {
             let last = self
-                .due
+                .pending
                 .as_ref()
                 .filter(|due| due.name.kind == Kind::Tail)
                 .map_or(stable, |d| d.name.last);
-            self.keep(Kind::Tail, last).await?;
+            self.ensure_archived(Kind::Tail, last).await?;
         }
         Ok(false)
     }
@@ -401,28 +404,28 @@ impl Archiver {
 
     /// Makes sure that the store has the file that ends at block `last`. Writes it if no other validator has
     /// done so by this validator's turn. Returns true once the blocks count as archived.
-    async fn keep(&mut self, kind: Kind, last: Sequence) -> Result<bool, ArchiveError> {
+    async fn ensure_archived(&mut self, kind: Kind, last: Sequence) -> Result<bool, ArchiveError> {
         if self
-            .due
+            .pending
             .as_ref()
             .is_none_or(|due| (due.name.kind, due.name.last) != (kind, last))
         {
             let certified = self.context.ledger.state().stable().cloned();
             let certified = certified.filter(|certified| certified.checkpoint.sequence == last);
             let (name, path) = self.cut(kind, last).await?;
-            self.due = Some(Due {
+            self.pending = Some(PendingFile {
                 name,
                 path,
                 certified,
             });
         }
 
-        let since = *self.due_since.get_or_insert_with(Instant::now);
-        let Some(Due {
+        let since = *self.pending_since.get_or_insert_with(Instant::now);
+        let Some(PendingFile {
             name,
             path,
             certified,
-        }) = self.due.clone()
+        }) = self.pending.clone()
         else {
             return Ok(false);
         };
@@ -430,7 +433,7 @@ impl Archiver {
         let found = self.buckets.find(&name).await?;
         let is_turn = || {
             self.context
-                .turn(self.verified().next())
+                .write_delay(self.verified_height().next())
                 .is_some_and(|delay| since.elapsed() >= delay)
         };
         if found.is_none() && !is_turn() {
@@ -444,11 +447,11 @@ impl Archiver {
             put_proof(&self.context.ledger, &self.buckets, (kind, last), certified).await?;
         }
 
-        let placed = match found {
-            Some(placed) => placed,
+        let stored = match found {
+            Some(stored) => stored,
             None => self.buckets.put(&name, &path).await?,
         };
-        self.accept(&placed).await?;
+        self.accept(&stored).await?;
         Ok(true)
     }
 
@@ -460,7 +463,7 @@ impl Archiver {
         };
         if self
             .context
-            .turn(before)
+            .write_delay(before)
             .is_none_or(|delay| since.elapsed() < delay)
         {
             return Ok(());
@@ -468,9 +471,9 @@ impl Archiver {
 
         // After a restore of the store, the longer file may be gone, leaving these tails as the only copy.
         let last = Sequence(before.0.saturating_sub(1));
-        let is_there = self.buckets.has_beyond(Kind::Tail, before).await?
+        let has_longer_file = self.buckets.has_beyond(Kind::Tail, before).await?
             || self.buckets.has_beyond(Kind::Segment, last).await?;
-        if is_there {
+        if has_longer_file {
             self.buckets
                 .remove(&[Kind::Tail, Kind::Checkpoint], before)
                 .await?;
@@ -494,44 +497,44 @@ impl Archiver {
 
         let found = self
             .buckets
-            .between(Kind::Tail, self.verified().next(), stable)?
+            .list_between(Kind::Tail, self.verified_height().next(), stable)?
             .newest(fits);
         // There can be any number of invalid names. They must not delay this validator's own tail.
         let mut found = tokio::time::timeout(PAGE_TIMEOUT, found)
             .await
             .unwrap_or(Ok(Vec::new()))?;
-        let Some(theirs) = found.pop() else {
+        let Some(peer_tail) = found.pop() else {
             return Ok(false);
         };
 
         // Every cut uses the same local file, so the next one overwrites the pending file.
-        self.due = None;
-        if self.cut(Kind::Tail, theirs.name.last).await?.0 == theirs.name {
+        self.pending = None;
+        if self.cut(Kind::Tail, peer_tail.name.last).await?.0 == peer_tail.name {
             // A tail that is gone or not durable must not delay this validator's own tail.
-            return Ok(self.accept(&theirs).await.is_ok());
+            return Ok(self.accept(&peer_tail).await.is_ok());
         }
 
         tracing::warn!(
             name: "a_file_in_the_archive_is_not_what_its_name_says",
-            name = %theirs.name,
+            name = %peer_tail.name,
             "ignoring a tail segment in the archive whose content does not match the local blocks"
         );
-        self.invalid.add(theirs.name);
+        self.invalid.add(peer_tail.name);
         Ok(false)
     }
 
     /// Verifies that the store holds a file durably, then reports the archived height to consensus.
-    async fn accept(&mut self, placed: &StoredFile) -> Result<(), ArchiveError> {
-        let manifest = self.buckets.check(placed).await?;
-        let name = placed.name;
+    async fn accept(&mut self, stored: &StoredFile) -> Result<(), ArchiveError> {
+        let manifest = self.buckets.check(stored).await?;
+        let name = stored.name;
 
         self.tail = Some(name).filter(|name| name.kind == Kind::Tail);
         if name.last >= self.archived || name.kind == Kind::Segment {
             self.context.status.set_gap(ArchivePart::Tail, None);
         }
 
-        self.due = None;
-        self.due_since = None;
+        self.pending = None;
+        self.pending_since = None;
         let before = if name.kind == Kind::Tail {
             name.last
         } else {

@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 /// Capacity of the pipe, in buffers of at most one chunk each.
-const WAITING: usize = 4;
+const CAPACITY: usize = 4;
 
 /// The reading end of the pipe. It reaches end of file when the sender is dropped.
 pub(crate) struct Pipe {
@@ -16,7 +16,7 @@ pub(crate) struct Pipe {
 
 impl Pipe {
     pub(crate) fn new() -> (Sender<Bytes>, Self) {
-        let (sender, parts) = channel(WAITING);
+        let (sender, parts) = channel(CAPACITY);
         (
             sender,
             Self {

@@ -9,11 +9,11 @@ use super::error::ArchiveError;
 use crate::storage::ledger::Ledger;
 
 /// Maximum size of a certificate or an epoch record, in bytes.
-const MAX_PROOF: u64 = 1 << 20;
+const MAX_PROOF_BYTES: u64 = 1 << 20;
 
 /// Advances `client` to `epoch` through the archive's epoch records. Returns the checkpoints that it
 /// followed.
-pub(crate) async fn follow(
+pub(crate) async fn follow_epochs(
     epoch: Epoch,
     buckets: &Buckets,
     client: &mut LightClient,
@@ -25,14 +25,14 @@ pub(crate) async fn follow(
         let why = format!("the archive has no valid record of the end of epoch {before}");
         let mut failed = ArchiveError::NotProven(why);
 
-        let mut candidates = buckets.at(Kind::Epoch, at)?;
-        while let Some(placed) = candidates.next().await? {
-            match follow_end(&placed.name, buckets, client).await {
+        let mut candidates = buckets.list_at(Kind::Epoch, at)?;
+        while let Some(stored) = candidates.next().await? {
+            match follow_end(&stored.name, buckets, client).await {
                 Ok(end) => {
                     ends.push(end);
                     break;
                 }
-                Err(error) if error.is_permanent() => buckets.report(placed),
+                Err(error) if error.is_permanent() => buckets.report_invalid(stored),
                 Err(error) => failed = error,
             }
         }
@@ -51,7 +51,7 @@ async fn follow_end(
     buckets: &Buckets,
     client: &mut LightClient,
 ) -> Result<CertifiedCheckpoint, ArchiveError> {
-    let bytes = buckets.read(name, MAX_PROOF).await?;
+    let bytes = buckets.read(name, MAX_PROOF_BYTES).await?;
     let before = client.newest();
     let end = decode::<CertifiedCheckpoint>(&bytes).ok().filter(|end| {
         end.is_last_of_its_epoch()
@@ -69,7 +69,7 @@ pub(crate) async fn read_proof(
     name: &ArchiveName,
     buckets: &Buckets,
 ) -> Result<SegmentProof, ArchiveError> {
-    decode(&buckets.read(name, MAX_PROOF).await?)
+    decode(&buckets.read(name, MAX_PROOF_BYTES).await?)
         .map_err(|why| ArchiveError::NotProven(why.to_string()))
 }
 
@@ -103,6 +103,6 @@ pub(crate) async fn put_proof(
         .prove(last.0, checkpoint.checkpoint.sequence)?;
     let bytes = encode(&SegmentProof { checkpoint, path });
     buckets
-        .put_bytes((Kind::Checkpoint, last), bytes, kind != Kind::Tail)
+        .put_bytes(Kind::Checkpoint, last, bytes, kind != Kind::Tail)
         .await
 }

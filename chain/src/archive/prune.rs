@@ -5,10 +5,10 @@ use std::time::Duration;
 use wmall_archive::{ArchiveName, Kind, SegmentProof};
 use wmall_rbft::{Sequence, Zip215};
 
-use super::buckets::Protection;
+use super::buckets::StoreProtection;
 use super::error::ArchiveError;
 use super::proofs::{local_client, put_proof, read_proof};
-use super::scan::Sealed;
+use super::scan::SealedArchive;
 
 /// The minimum retention that a segment must have left before its blocks are pruned.
 const MIN_RETENTION_LEFT: Duration = Duration::from_secs(90 * 86_400);
@@ -16,8 +16,12 @@ const MIN_RETENTION_LEFT: Duration = Duration::from_secs(90 * 86_400);
 const MAX_SEGMENTS: usize = 16;
 
 /// Explains why the store cannot be trusted with the only copy of a segment that was written at `written_ms`.
-pub(super) fn weakness(protection: &Protection, written_ms: u64, now_ms: u64) -> Option<String> {
-    let Protection {
+pub(super) fn reason_not_to_prune(
+    protection: &StoreProtection,
+    written_ms: u64,
+    now_ms: u64,
+) -> Option<String> {
+    let StoreProtection {
         bucket,
         survives_node_loss,
         retention_ms,
@@ -41,12 +45,12 @@ pub(super) fn weakness(protection: &Protection, written_ms: u64, now_ms: u64) ->
     }
 }
 
-impl Sealed<'_> {
+impl SealedArchive<'_> {
     /// Prunes the blocks that neither a snapshot, the index nor the newest two segments need.
     ///
     /// The last block of the last pruned segment is kept, because rebuilding the next segment needs its time.
     /// Returns false if a segment is missing from the store, which calls for a scan.
-    pub(super) async fn prune(&self, protection: &Protection) -> Result<bool, ArchiveError> {
+    pub(super) async fn prune(&self, protection: &StoreProtection) -> Result<bool, ArchiveError> {
         let ledger = &self.context.ledger;
         let Some((needed, newest)) = ledger
             .snapshots
@@ -79,18 +83,18 @@ impl Sealed<'_> {
         };
 
         for segment in &segments {
-            let Some(placed) = self.buckets.find(segment).await? else {
+            let Some(stored) = self.buckets.find(segment).await? else {
                 return Ok(false);
             };
-            if let Some(why) = weakness(
+            if let Some(why) = reason_not_to_prune(
                 protection,
-                placed.written_ms,
+                stored.written_ms,
                 wmall_runtime::clock::now_ms(),
             ) {
                 return Err(ArchiveError::NotProven(why));
             }
 
-            self.buckets.check(&placed).await?;
+            self.buckets.check(&stored).await?;
             self.ensure_certificate(segment).await?;
         }
 
@@ -120,14 +124,14 @@ impl Sealed<'_> {
             .header
             .hash();
 
-        for placed in self
+        for stored in self
             .buckets
-            .between(Kind::Checkpoint, last, last)?
+            .list_between(Kind::Checkpoint, last, last)?
             .newest(|_| true)
             .await?
         {
             let Ok(SegmentProof { checkpoint, path }) =
-                read_proof(&placed.name, self.buckets).await
+                read_proof(&stored.name, self.buckets).await
             else {
                 continue;
             };
@@ -160,31 +164,31 @@ mod tests {
     #[test]
     fn single_copy_or_expiring_retention_prevents_pruning() {
         const DAY: u64 = 86_400_000;
-        let judge = |survives_node_loss, retention_ms, age_days: u64| {
+        let reason = |survives_node_loss, retention_ms, age_days: u64| {
             let bucket = "chain".parse().unwrap();
-            let protection = Protection {
+            let protection = StoreProtection {
                 bucket,
                 survives_node_loss,
                 retention_ms,
                 map_version: 1,
             };
-            weakness(&protection, DAY, (1 + age_days) * DAY)
+            reason_not_to_prune(&protection, DAY, (1 + age_days) * DAY)
         };
 
         assert!(
-            judge(false, RETAIN_FOREVER_MS, 0)
+            reason(false, RETAIN_FOREVER_MS, 0)
                 .unwrap()
                 .contains("loss of a node")
         );
-        assert_eq!(judge(true, RETAIN_FOREVER_MS, 100_000), None);
-        assert_eq!(judge(true, 365 * DAY, 275), None);
+        assert_eq!(reason(true, RETAIN_FOREVER_MS, 100_000), None);
+        assert_eq!(reason(true, 365 * DAY, 275), None);
         assert!(
-            judge(true, 365 * DAY, 276)
+            reason(true, 365 * DAY, 276)
                 .unwrap()
                 .contains("ends in 89 days")
         );
         assert!(
-            judge(true, 365 * DAY, 400)
+            reason(true, 365 * DAY, 400)
                 .unwrap()
                 .contains("ends in 0 days")
         );

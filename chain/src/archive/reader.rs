@@ -77,8 +77,10 @@ impl ArchiveReader {
         };
 
         let buckets = self.buckets().await?;
-        let room = wmall_runtime::volume::free_bytes(path.parent().unwrap_or(path))? / 2;
-        buckets.fetch(&name, path, (room, room)).await?;
+        let space_limit = wmall_runtime::volume::free_bytes(path.parent().unwrap_or(path))? / 2;
+        buckets
+            .fetch(&name, path, (space_limit, space_limit))
+            .await?;
 
         let file = File::open(path)?;
         std::fs::remove_file(path)?;
@@ -93,7 +95,8 @@ impl ArchiveReader {
     async fn read_block(
         &self,
         height: Sequence,
-        (blocks, stable): (&BlockLog, Sequence),
+        blocks: &BlockLog,
+        stable: Sequence,
     ) -> Result<StoredBlock, ArchiveError> {
         let _reader = self
             .readers
@@ -114,10 +117,10 @@ impl ArchiveReader {
         // Search tails too: a validator that started from a snapshot lacks blocks that are not in a sealed
         // segment yet.
         for kind in [Kind::Segment, Kind::Tail] {
-            let mut candidates = buckets.between(kind, height, stable)?;
+            let mut candidates = buckets.list_between(kind, height, stable)?;
             let fits = |name: &ArchiveName| name.first <= height && !self.invalid().has(name);
-            while let Some(placed) = candidates.find(fits).await? {
-                let read = buckets.block(&placed.name, height, &self.chain).await;
+            while let Some(stored) = candidates.find(fits).await? {
+                let read = buckets.block(&stored.name, height, &self.chain).await;
                 let why = match read {
                     Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => {
                         return Ok(block);
@@ -127,7 +130,7 @@ impl ArchiveReader {
                     )),
                     Err(error) => error,
                 };
-                self.invalid().skip_if_invalid(&placed.name, why)?;
+                self.invalid().skip_if_invalid(&stored.name, why)?;
             }
         }
 
@@ -141,7 +144,7 @@ impl ArchiveReader {
 impl PrunedBlocks for ArchiveReader {
     async fn read(&self, height: Sequence, ledger: &Ledger) -> Result<StoredBlock, StateError> {
         let stable = Sequence(ledger.heights().stable);
-        self.read_block(height, (&ledger.blocks, stable))
+        self.read_block(height, &ledger.blocks, stable)
             .await
             .map_err(|e| StateError(e.to_string()))
     }

@@ -8,20 +8,20 @@ use std::path::{Path, PathBuf};
 use wmall_archive::{ArchiveName, Kind, SegmentStart};
 use wmall_rbft::{Sequence, Time};
 
-use super::draft::{Draft, Extent};
+use super::draft::{Draft, DraftStatus};
 use super::error::ArchiveError;
 use super::proofs::put_proof;
-use super::scan::{Missing, Sealed};
+use super::scan::{MissingItem, SealedArchive};
 
-impl Sealed<'_> {
+impl SealedArchive<'_> {
     /// Restores one missing item. `genesis_time` is the time before block 1.
     pub(super) async fn repair(
         &self,
-        missing: Missing,
+        missing: MissingItem,
         genesis_time: Time,
     ) -> Result<(), ArchiveError> {
         match missing {
-            Missing::Certificate(segment) => {
+            MissingItem::Certificate(segment) => {
                 put_proof(
                     &self.context.ledger,
                     self.buckets,
@@ -30,7 +30,7 @@ impl Sealed<'_> {
                 )
                 .await
             }
-            Missing::EpochRecord(epoch, end) => {
+            MissingItem::EpochRecord(epoch, end) => {
                 let record = self
                     .context
                     .ledger
@@ -39,11 +39,11 @@ impl Sealed<'_> {
                     .ok_or(ArchiveError::Block(end))?;
                 self.buckets.put_epoch_end(epoch, record).await
             }
-            Missing::Blocks { first, last, known } => {
+            MissingItem::Blocks { first, last, known } => {
                 let directory = self.context.ledger.directory.join("archive/repair");
                 tokio::fs::create_dir_all(&directory).await?;
                 let repaired = self
-                    .repair_blocks(&directory, (first, last), known, genesis_time)
+                    .repair_blocks(&directory, first, last, known, genesis_time)
                     .await;
                 tokio::fs::remove_dir_all(&directory).await?;
                 repaired
@@ -55,7 +55,8 @@ impl Sealed<'_> {
     async fn repair_blocks(
         &self,
         directory: &Path,
-        (first, last): (Sequence, Sequence),
+        first: Sequence,
+        last: Sequence,
         known: Option<ArchiveName>,
         genesis_time: Time,
     ) -> Result<(), ArchiveError> {
@@ -68,7 +69,7 @@ impl Sealed<'_> {
                 self.buckets
                     .salvage(&self.catalog.manifest(&name)?, &path)
                     .await?;
-                return self.store(&name, &path).await;
+                return self.upload_segment(&name, &path).await;
             }
         }
 
@@ -76,9 +77,13 @@ impl Sealed<'_> {
         let mut replaced = known;
         while next <= last {
             let (name, path) = self
-                .rebuild(directory, self.start_at(next, genesis_time).await?, last)
+                .rebuild(
+                    directory,
+                    self.segment_start_at(next, genesis_time).await?,
+                    last,
+                )
                 .await?;
-            self.store(&name, &path).await?;
+            self.upload_segment(&name, &path).await?;
             replaced = replaced.filter(|known| *known != name);
             next = name.last.next();
         }
@@ -86,7 +91,7 @@ impl Sealed<'_> {
         Ok(replaced.map_or(Ok(()), |name| self.catalog.remove(&name))?)
     }
 
-    async fn start_at(
+    async fn segment_start_at(
         &self,
         first: Sequence,
         genesis_time: Time,
@@ -135,9 +140,9 @@ impl Sealed<'_> {
                 last,
                 (&rule, ledger.config.checkpoint_interval),
             )? {
-                Extent::Full(last) => last,
-                Extent::Open => last,
-                Extent::Lacks(block) => return Err(ArchiveError::Block(block)),
+                DraftStatus::Full(last) => last,
+                DraftStatus::Open => last,
+                DraftStatus::Lacks(block) => return Err(ArchiveError::Block(block)),
             };
             Ok((draft, last))
         });
@@ -159,10 +164,10 @@ impl Sealed<'_> {
         ))
     }
 
-    async fn store(&self, name: &ArchiveName, path: &Path) -> Result<(), ArchiveError> {
-        let placed = self.buckets.put(name, path).await?;
+    async fn upload_segment(&self, name: &ArchiveName, path: &Path) -> Result<(), ArchiveError> {
+        let stored = self.buckets.put(name, path).await?;
         self.catalog
-            .add(name, &self.buckets.check(&placed).await?)?;
+            .add(name, &self.buckets.check(&stored).await?)?;
         tracing::info!(
             name: "a_missing_segment_is_back_in_the_archive",
             %name,

@@ -22,7 +22,7 @@ use crate::storage::reader::BlockReader;
 
 /// Something that should be in the archive and is not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Missing {
+pub(super) enum MissingItem {
     /// The blocks `first..=last`. `known` is the segment that had them, if the catalog lists it.
     Blocks {
         first: Sequence,
@@ -35,7 +35,7 @@ pub(super) enum Missing {
     EpochRecord(Epoch, Sequence),
 }
 
-impl Missing {
+impl MissingItem {
     /// Returns the first block that cannot be read or proven without the missing item.
     pub(super) fn first_block(&self) -> Sequence {
         match *self {
@@ -46,7 +46,7 @@ impl Missing {
     }
 }
 
-impl fmt::Display for Missing {
+impl fmt::Display for MissingItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Blocks { first, last, .. } => write!(f, "blocks {first} to {last}"),
@@ -58,7 +58,7 @@ impl fmt::Display for Missing {
 
 /// The handles that scanning, repair and pruning share.
 #[derive(Clone, Copy)]
-pub(super) struct Sealed<'a> {
+pub(super) struct SealedArchive<'a> {
     pub(super) context: &'a ArchiveContext,
     pub(super) reader: &'a BlockReader,
     pub(super) index: &'a Option<Arc<Index>>,
@@ -68,32 +68,32 @@ pub(super) struct Sealed<'a> {
 }
 
 /// The result of a scan.
-pub(super) struct Scanned {
+pub(super) struct ScanResult {
     /// Blocks and certificates in the order of their heights, then epoch records.
-    pub(super) missing: Vec<Missing>,
+    pub(super) missing: Vec<MissingItem>,
     /// When the oldest segment was written, in Unix milliseconds.
     pub(super) oldest_written_ms: Option<u64>,
 }
 
-impl Sealed<'_> {
+impl SealedArchive<'_> {
     /// Scans blocks 1 to `end`. `invalid` remembers invalid files between scans.
     pub(super) async fn scan(
         &self,
         end: Sequence,
         invalid: &mut NameSet,
-    ) -> Result<Scanned, ArchiveError> {
-        let mut missing = self.catalog_unknown(end, invalid).await?;
+    ) -> Result<ScanResult, ArchiveError> {
+        let mut missing = self.fill_catalog(end, invalid).await?;
 
         let mut listed = BTreeSet::new();
         let mut oldest_written_ms = None::<u64>;
         let segments = self
             .buckets
-            .between(Kind::Segment, Sequence(1), end)?
-            .each(|placed| {
-                if self.catalog.contains(&placed.name) {
-                    listed.insert(placed.name);
+            .list_between(Kind::Segment, Sequence(1), end)?
+            .for_each(|stored| {
+                if self.catalog.contains(&stored.name) {
+                    listed.insert(stored.name);
                     oldest_written_ms = Some(
-                        oldest_written_ms.map_or(placed.written_ms, |ms| ms.min(placed.written_ms)),
+                        oldest_written_ms.map_or(stored.written_ms, |ms| ms.min(stored.written_ms)),
                     );
                 }
             });
@@ -104,21 +104,21 @@ impl Sealed<'_> {
         while let Some(name) = self.catalog.next_from(next).filter(|name| name.last <= end) {
             // A listing ends early if the store is flooded with names, so absence is confirmed by a lookup.
             if !listed.contains(&name) && self.buckets.find(&name).await?.is_none() {
-                missing.push(Missing::Blocks {
+                missing.push(MissingItem::Blocks {
                     first: name.first,
                     last: name.last,
                     known: Some(name),
                 });
             }
             if !certified.contains(&name.last) && !self.exists(Kind::Checkpoint, name.last).await? {
-                missing.push(Missing::Certificate(name));
+                missing.push(MissingItem::Certificate(name));
             }
             next = name.last.next();
         }
 
-        missing.sort_by_key(Missing::first_block);
+        missing.sort_by_key(MissingItem::first_block);
         missing.extend(self.missing_epoch_records().await?);
-        Ok(Scanned {
+        Ok(ScanResult {
             missing,
             oldest_written_ms,
         })
@@ -126,7 +126,7 @@ impl Sealed<'_> {
 
     /// Finds the missing epoch records. A record is expected once a later block is persisted, because it is
     /// written before the first file that has such a block.
-    async fn missing_epoch_records(&self) -> Result<Vec<Missing>, ArchiveError> {
+    async fn missing_epoch_records(&self) -> Result<Vec<MissingItem>, ArchiveError> {
         let ends = self.context.ledger.state().ends()?;
         let persisted = self.context.consensus.persisted();
         let recorded = self
@@ -140,7 +140,7 @@ impl Sealed<'_> {
         {
             let number = Sequence(end.checkpoint.epoch.0);
             if !recorded.contains(&number) && !self.exists(Kind::Epoch, number).await? {
-                missing.push(Missing::EpochRecord(
+                missing.push(MissingItem::EpochRecord(
                     end.checkpoint.epoch,
                     end.checkpoint.sequence,
                 ));
@@ -156,8 +156,8 @@ impl Sealed<'_> {
     ) -> Result<BTreeSet<Sequence>, ArchiveError> {
         let mut heights = BTreeSet::new();
         self.buckets
-            .between(kind, Sequence(0), end)?
-            .each(|placed| _ = heights.insert(placed.name.last))
+            .list_between(kind, Sequence(0), end)?
+            .for_each(|stored| _ = heights.insert(stored.name.last))
             .await?;
         Ok(heights)
     }
@@ -165,7 +165,7 @@ impl Sealed<'_> {
     async fn exists(&self, kind: Kind, height: Sequence) -> Result<bool, ArchiveError> {
         Ok(self
             .buckets
-            .between(kind, height, height)?
+            .list_between(kind, height, height)?
             .find(|_| true)
             .await?
             .is_some())
@@ -173,11 +173,11 @@ impl Sealed<'_> {
 
     /// Adds the store's segments to the catalog for the blocks that the catalog does not cover.
     /// Returns the ranges that remain uncovered.
-    async fn catalog_unknown(
+    async fn fill_catalog(
         &self,
         end: Sequence,
         invalid: &mut NameSet,
-    ) -> Result<Vec<Missing>, ArchiveError> {
+    ) -> Result<Vec<MissingItem>, ArchiveError> {
         let mut next = Sequence(1);
         let mut missing = Vec::new();
         while next <= end {
@@ -185,18 +185,18 @@ impl Sealed<'_> {
                 next = name.last.next();
                 continue;
             }
-            if self.catalog_one(next, end, invalid).await? {
+            if self.catalog_segment_at(next, end, invalid).await? {
                 continue;
             }
 
             let is_later = |name: &ArchiveName| name.first > next && !invalid.has(name);
             let listed = self
                 .buckets
-                .between(Kind::Segment, next, end)?
+                .list_between(Kind::Segment, next, end)?
                 .find(is_later)
                 .await?;
             let later = [
-                listed.map(|placed| placed.name),
+                listed.map(|stored| stored.name),
                 self.catalog.next_from(next),
             ];
             let resumes = later
@@ -208,10 +208,10 @@ impl Sealed<'_> {
             let last = Sequence(resumes.0 - 1);
             match missing.last_mut() {
                 // An invalid name in the middle of a gap must not split it.
-                Some(Missing::Blocks { last: before, .. }) if before.next() == next => {
+                Some(MissingItem::Blocks { last: before, .. }) if before.next() == next => {
                     *before = last
                 }
-                _ => missing.push(Missing::Blocks {
+                _ => missing.push(MissingItem::Blocks {
                     first: next,
                     last,
                     known: None,
@@ -223,7 +223,7 @@ impl Sealed<'_> {
     }
 
     /// Looks for a segment that contains block `next`, and adds it to the catalog.
-    async fn catalog_one(
+    async fn catalog_segment_at(
         &self,
         next: Sequence,
         end: Sequence,
@@ -237,11 +237,11 @@ impl Sealed<'_> {
         let fits = |name: &ArchiveName| name.first <= next && !invalid.has(name);
         let found = self
             .buckets
-            .between(Kind::Segment, next, until)?
+            .list_between(Kind::Segment, next, until)?
             .newest(fits)
             .await?;
 
-        for name in found.iter().rev().map(|placed| &placed.name) {
+        for name in found.iter().rev().map(|stored| &stored.name) {
             // Reading the whole archive would take days. A segment is read only if it covers local
             // blocks, which will then be pruned, or if several files claim the same blocks.
             let must_read = found.len() > 1 || name.last >= self.context.ledger.blocks.first();
@@ -268,7 +268,7 @@ impl Sealed<'_> {
         let blocks = &self.context.ledger.blocks;
         let wrong =
             || ArchiveError::NotProven(format!("{name} does not contain the chain's blocks"));
-        if self.buckets.start_of(name, &chain).await?.first != name.first {
+        if self.buckets.read_header(name, &chain).await?.first != name.first {
             return Err(wrong());
         }
 

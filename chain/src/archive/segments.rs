@@ -29,8 +29,8 @@ pub(crate) async fn next_file(
     let end = Sequence(wanted.0.saturating_add(rule.blocks.saturating_mul(2)));
     let fits = |name: &ArchiveName| name.first <= next && !invalid.has(name);
     for kind in [Kind::Segment, Kind::Tail] {
-        if let Some(placed) = buckets.between(kind, next, end)?.find(fits).await? {
-            return Ok(Some(placed.name));
+        if let Some(stored) = buckets.list_between(kind, next, end)?.find(fits).await? {
+            return Ok(Some(stored.name));
         }
     }
     Ok(None)

@@ -92,7 +92,8 @@ impl SnapshotFiles {
 pub(super) async fn put_file(
     ledger: &Ledger,
     buckets: &Buckets,
-    (name, path): (&ArchiveName, PathBuf),
+    name: &ArchiveName,
+    path: PathBuf,
     key: Option<SealKeys>,
 ) -> Result<(), ArchiveError> {
     let Some(key) = key else {

@@ -16,15 +16,15 @@ use super::context::ArchiveContext;
 use super::error::ArchiveError;
 use super::proofs::put_proof;
 use super::snapshot_files::{SnapshotFiles, put_file};
-use super::status::{ArchivePart, Gap};
-use super::{PAUSE, POLL};
+use super::status::{ArchiveGap, ArchivePart};
+use super::{POLL_INTERVAL, RETRY_DELAY};
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{LocalSnapshot, Snapshots};
 
 /// Time limit for one pass of removing old snapshots. A hostile validator may have added any number of names.
 const SNAPSHOT_REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks that the newest snapshot is still in the store.
-const CHECK: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Archives each new snapshot until the process stops. This is a separate task, so that segments do not wait
 /// for an upload of gigabytes.
@@ -32,14 +32,14 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
     let snapshots = context.ledger.snapshots.clone();
     let mut heights = context.ledger.subscribe();
     let mut done = Sequence(0);
-    let mut check_at = Instant::now() + CHECK;
+    let mut check_at = Instant::now() + CHECK_INTERVAL;
     let mut archived = Vec::new();
 
     let buckets = loop {
         match Buckets::open(&store, &context.ledger).await {
             Ok(buckets) => break buckets,
             // The archiver reports this error.
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
         }
     };
 
@@ -50,7 +50,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
         {
             let sequence = newest.index.sequence;
             let task = wmall_traces::task("snapshot", None, None);
-            match keep(&context, &snapshots, &buckets, &newest)
+            match ensure_archived(&context, &snapshots, &buckets, &newest)
                 .instrument(task)
                 .await
             {
@@ -65,7 +65,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
                         %error, height = %sequence,
                         "cannot archive a snapshot; retrying"
                     );
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         }
@@ -76,7 +76,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
         }
 
         if snapshots.at(done).is_some()
-            && context.turn(done).is_some()
+            && context.write_delay(done).is_some()
             && is_missing(&buckets, done, &archived)
                 .await
                 .is_ok_and(|is_missing| is_missing)
@@ -84,7 +84,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
             let description = format!("the snapshot of block {done}");
             context.status.set_gap(
                 ArchivePart::Snapshot,
-                Some(Gap {
+                Some(ArchiveGap {
                     first_block: None,
                     description,
                 }),
@@ -92,7 +92,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
             done = Sequence(0);
         }
 
-        check_at = Instant::now() + buckets.interval(CHECK);
+        check_at = Instant::now() + buckets.interval(CHECK_INTERVAL);
     }
 }
 
@@ -105,14 +105,14 @@ async fn is_missing(
     let mut missing = BTreeSet::from_iter(names.iter().copied());
     for kind in [Kind::Part, Kind::History, Kind::Snapshot] {
         buckets
-            .at(kind, height)?
-            .each(|placed| _ = missing.remove(&placed.name))
+            .list_at(kind, height)?
+            .for_each(|stored| _ = missing.remove(&stored.name))
             .await?;
     }
 
     Ok(!missing.is_empty()
         || buckets
-            .between(Kind::Checkpoint, height, height)?
+            .list_between(Kind::Checkpoint, height, height)?
             .find(|_| true)
             .await?
             .is_none())
@@ -120,7 +120,7 @@ async fn is_missing(
 
 /// Makes sure that the store has a snapshot, writing it if no other validator has done so by this validator's
 /// turn. Then removes older snapshots. Returns the names of its files.
-async fn keep(
+async fn ensure_archived(
     context: &ArchiveContext,
     snapshots: &Snapshots,
     buckets: &Buckets,
@@ -132,16 +132,17 @@ async fn keep(
     let SnapshotFiles { names: all, index } =
         SnapshotFiles::of(&context.ledger, snapshot, key.clone()).await?;
 
-    let Some(there) = wait_for_turn(context, buckets, (sequence, &all)).await? else {
+    let Some(present) = wait_for_turn(context, buckets, sequence, &all).await? else {
         return Ok(all);
     };
 
-    for (part, local) in all.iter().zip(snapshot.files()).skip(there) {
+    for (part, local) in all.iter().zip(snapshot.files()).skip(present) {
         if buckets.find(part).await?.is_none() {
             put_file(
                 &context.ledger,
                 buckets,
-                (part, snapshots.path(&local)),
+                part,
+                snapshots.path(&local),
                 key.clone(),
             )
             .await?;
@@ -150,10 +151,10 @@ async fn keep(
 
     // Every validator writes the proofs, so a writer that omits them does no harm.
     put_proofs(&context.ledger, buckets, snapshot).await?;
-    if there < all.len() {
+    if present < all.len() {
         // Write the index last, so that a reader who finds it also finds the other files.
         buckets
-            .put_bytes((Kind::Snapshot, sequence), index, false)
+            .put_bytes(Kind::Snapshot, sequence, index, false)
             .await?;
         tracing::info!(
             name: "a_snapshot_of_the_state_is_archived",
@@ -185,11 +186,12 @@ async fn keep(
 async fn wait_for_turn(
     context: &ArchiveContext,
     buckets: &Buckets,
-    (sequence, files): (Sequence, &[ArchiveName]),
+    sequence: Sequence,
+    files: &[ArchiveName],
 ) -> Result<Option<usize>, ArchiveError> {
     let _frame = Frame::enter("waiting for its turn");
     let mut since = Instant::now();
-    let mut there = 0;
+    let mut present = 0;
     // Give up if a newer snapshot has been taken.
     while context
         .ledger
@@ -198,18 +200,18 @@ async fn wait_for_turn(
         .is_some_and(|newest| newest.index.sequence == sequence)
     {
         // While new parts keep appearing, another validator is uploading, so restart the wait.
-        while let Some(next) = files.get(there)
+        while let Some(next) = files.get(present)
             && buckets.find(next).await?.is_some()
         {
-            there += 1;
+            present += 1;
             since = Instant::now();
         }
 
-        let delay = context.turn(sequence);
-        if there == files.len() || delay.is_some_and(|delay| since.elapsed() >= delay) {
-            return Ok(delay.map(|_| there));
+        let delay = context.write_delay(sequence);
+        if present == files.len() || delay.is_some_and(|delay| since.elapsed() >= delay) {
+            return Ok(delay.map(|_| present));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(None)
 }

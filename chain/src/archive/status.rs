@@ -19,15 +19,15 @@ pub(crate) enum ArchivePart {
 
 /// Something that was archived and is no longer in the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Gap {
+pub(crate) struct ArchiveGap {
     /// The first block that the archive cannot deliver or prove. `None` if no block is affected.
     pub(crate) first_block: Option<Sequence>,
     pub(crate) description: String,
 }
 
 #[derive(Default)]
-struct Archive {
-    gaps: BTreeMap<ArchivePart, Gap>,
+struct ArchiveCondition {
+    gaps: BTreeMap<ArchivePart, ArchiveGap>,
     weakness: Option<String>,
     scanned_map_version: Option<u64>,
     /// The height of the newest certificate in the archive above the local stable checkpoint, or 0. `None`
@@ -38,16 +38,16 @@ struct Archive {
 }
 
 #[derive(Default)]
-pub(crate) struct ArchiveStatus(Mutex<Archive>);
+pub(crate) struct ArchiveStatus(Mutex<ArchiveCondition>);
 
 impl ArchiveStatus {
-    fn archive(&self) -> MutexGuard<'_, Archive> {
+    fn lock(&self) -> MutexGuard<'_, ArchiveCondition> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets or clears the gap in one part of the archive.
-    pub(crate) fn set_gap(&self, part: ArchivePart, gap: Option<Gap>) {
-        let gaps = &mut self.archive().gaps;
+    pub(crate) fn set_gap(&self, part: ArchivePart, gap: Option<ArchiveGap>) {
+        let gaps = &mut self.lock().gaps;
         match gap {
             Some(gap) => drop(gaps.insert(part, gap)),
             None => drop(gaps.remove(&part)),
@@ -56,17 +56,17 @@ impl ArchiveStatus {
 
     /// Sets or clears the reason why the archive is not durable enough to allow pruning.
     pub(crate) fn set_weakness(&self, weakness: Option<String>) {
-        self.archive().weakness = weakness;
+        self.lock().weakness = weakness;
     }
 
     /// Records that a scan for gaps completed at this version of the store's map.
     pub(crate) fn record_scan(&self, map_version: u64) {
-        self.archive().scanned_map_version = Some(map_version);
+        self.lock().scanned_map_version = Some(map_version);
     }
 
     /// Lowers a persisted height so that it claims no block in a gap.
     pub(crate) fn limit_persisted(&self, persisted: u64) -> u64 {
-        let archive = self.archive();
+        let archive = self.lock();
         let firsts = archive.gaps.values().filter_map(|gap| gap.first_block);
         firsts
             .map(|first| first.0.saturating_sub(1))
@@ -75,7 +75,7 @@ impl ArchiveStatus {
 
     /// Returns the archive's condition as the status reports it.
     pub(crate) fn archive_view(&self) -> ArchiveView {
-        let archive = self.archive();
+        let archive = self.lock();
         let gaps: Vec<&str> = archive
             .gaps
             .values()
@@ -91,17 +91,17 @@ impl ArchiveStatus {
     /// Records a comparison with the archive that found no conflict, and its newest certificate above the
     /// local stable checkpoint.
     pub(crate) fn record_comparison(&self, newer_certificate: Option<Sequence>) {
-        self.archive().newer_certificate = Some(newer_certificate.map_or(0, |height| height.0));
+        self.lock().newer_certificate = Some(newer_certificate.map_or(0, |height| height.0));
     }
 
     /// Whether the archive has been compared with the local history.
     pub(crate) fn has_compared(&self) -> bool {
-        self.archive().newer_certificate.is_some()
+        self.lock().newer_certificate.is_some()
     }
 
     /// Whether the last comparison found a certificate above this height.
     pub(crate) fn is_archive_ahead_of(&self, height: u64) -> bool {
-        self.archive()
+        self.lock()
             .newer_certificate
             .is_some_and(|newer| newer > height)
     }
@@ -109,19 +109,19 @@ impl ArchiveStatus {
     /// Whether a validator at this stable height may change the archive. A validator that was restored from a
     /// backup must not add a conflicting history, nor remove the tail that proves the conflict.
     pub(crate) fn may_write_archive(&self, stable: u64) -> bool {
-        self.archive()
+        self.lock()
             .newer_certificate
             .is_some_and(|newer| newer <= stable)
     }
 
     /// Returns why archiving fails, if it does.
     pub(crate) fn error(&self) -> Option<String> {
-        self.archive().error.clone()
+        self.lock().error.clone()
     }
 
     /// Records the outcome of the last attempt to archive, and logs it if it has changed.
     pub(crate) fn record_outcome(&self, error: Option<String>) {
-        let known = &mut self.archive().error;
+        let known = &mut self.lock().error;
         match (&*known, &error) {
             (known, Some(error)) if known.as_ref() != Some(error) => {
                 tracing::warn!(
@@ -138,11 +138,11 @@ impl ArchiveStatus {
 
     /// Returns the start of the open segment, or `None` if this validator does not know it.
     pub(crate) fn segment(&self) -> Option<SegmentStart> {
-        self.archive().segment.clone()
+        self.lock().segment.clone()
     }
 
     pub(crate) fn record_segment(&self, start: Option<SegmentStart>) {
-        self.archive().segment = start;
+        self.lock().segment = start;
     }
 }
 
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn archive_is_writable_only_after_reaching_its_newest_certificate() {
+    fn archive_is_writable_only_when_caught_up() {
         let status = ArchiveStatus::default();
         assert!(
             !status.may_write_archive(10),
@@ -169,7 +169,7 @@ mod tests {
     fn persisted_height_stops_before_the_first_gap() {
         let status = ArchiveStatus::default();
         let gap = |first: Option<u64>| {
-            Some(Gap {
+            Some(ArchiveGap {
                 first_block: first.map(Sequence),
                 description: "x".into(),
             })

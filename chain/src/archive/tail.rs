@@ -7,8 +7,8 @@ use wmall_rbft::Sequence;
 
 use super::error::ArchiveError;
 use super::proofs::put_proof;
-use super::status::{ArchivePart, Gap};
-use super::{Archiver, CHECK_TAIL};
+use super::status::{ArchiveGap, ArchivePart};
+use super::{Archiver, TAIL_CHECK_INTERVAL};
 
 impl Archiver {
     /// Forgets the tail if it is gone, so that the archiver finds a longer one or writes it again. `first` is
@@ -21,13 +21,13 @@ impl Archiver {
         if let Some(tail) = self.tail {
             let has_proof = self
                 .buckets
-                .at(Kind::Checkpoint, tail.last)?
+                .list_at(Kind::Checkpoint, tail.last)?
                 .find(|_| true)
                 .await?
                 .is_some();
             if self.buckets.find(&tail).await?.is_none() {
                 self.tail = None;
-            } else if !has_proof && self.context.turn(first).is_some() {
+            } else if !has_proof && self.context.write_delay(first).is_some() {
                 put_proof(
                     &self.context.ledger,
                     &self.buckets,
@@ -41,13 +41,13 @@ impl Archiver {
         let is_missing =
             self.tail.is_none() && self.archived >= first && !self.is_covered(first).await?;
         let description = format!("blocks {first} to {}", self.archived);
-        let gap = is_missing.then_some(Gap {
+        let gap = is_missing.then_some(ArchiveGap {
             first_block: Some(first),
             description,
         });
         self.context.status.set_gap(ArchivePart::Tail, gap);
 
-        self.check_tail_at = Instant::now() + self.buckets.interval(CHECK_TAIL);
+        self.check_tail_at = Instant::now() + self.buckets.interval(TAIL_CHECK_INTERVAL);
         Ok(())
     }
 
@@ -58,7 +58,7 @@ impl Archiver {
             let covers = |name: &ArchiveName| name.first <= first && !self.invalid.has(name);
             if self
                 .buckets
-                .between(kind, from, Sequence(u64::MAX))?
+                .list_between(kind, from, Sequence(u64::MAX))?
                 .find(covers)
                 .await?
                 .is_some()

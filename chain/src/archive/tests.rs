@@ -42,7 +42,8 @@ fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
     let directory = tempfile::tempdir().unwrap();
     let mut draft = Draft::open(
         directory.path(),
-        (&parts.ledger.chain, chain.genesis.time),
+        &parts.ledger.chain,
+        chain.genesis.time,
         &parts.ledger.blocks,
     )
     .unwrap();
@@ -61,18 +62,18 @@ fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
+async fn segments_ignore_differing_batch_signatures() {
     let mut chain = archived_chain();
     let key_of = |chain: &Chain, i: usize| KeyFile::load(&chain.configs[i].raw.key).unwrap();
     let key = key_of(&chain, 3);
-    let heard = queues().0;
+    let inbound = queues().0;
     let own = chain.parts_of(3);
     let stored = |parts: &Parts, digest| parts.batches.get(&digest).map(|held| held.batch.clone());
     let origin = Peers::bind(
         chain.configs[3].raw.listen,
         key.clone(),
         own.network(),
-        heard,
+        inbound,
         Arc::default(),
     )
     .unwrap();
@@ -82,9 +83,9 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     // Each validator runs alone while it receives its copy, so it cannot get another validator's copy.
     let copies = [1, 2, 3].map(|nonce| sign_again(&chain, &batch, nonce));
     for (i, copy) in copies.iter().enumerate() {
-        let parts = chain.start_open(i).await;
+        let parts = chain.start_with_parts(i).await;
         let to = key_of(&chain, i).public();
-        origin.keep(&[(to, vec![chain.configs[i].raw.listen.to_string()])]);
+        origin.set_validators(&[(to, vec![chain.configs[i].raw.listen.to_string()])]);
 
         own.batches.store(batch.digest(), copy.clone(), drop);
         wait_until("the origin has it", || {
@@ -102,9 +103,9 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     }
 
     let all = [
-        chain.start_open(0).await,
-        chain.start_open(1).await,
-        chain.start_open(2).await,
+        chain.start_with_parts(0).await,
+        chain.start_with_parts(1).await,
+        chain.start_with_parts(2).await,
     ];
     assert_eq!(
         all.each_ref()
@@ -135,9 +136,9 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
+async fn diverged_validator_stops_serving_and_archiving() {
     let mut chain = archived_chain();
-    let parts = chain.start_open(3).await;
+    let parts = chain.start_with_parts(3).await;
     parts.ledger.state_mut().corrupt();
     (0..3).for_each(|i| chain.start(i));
     chain
@@ -147,17 +148,17 @@ async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
         .await;
 
     assert_eq!(
-        parts.archive_context().turn(Sequence(1)),
+        parts.archive_context().write_delay(Sequence(1)),
         None,
         "the archive has not been compared yet"
     );
 
     parts.archive.record_comparison(None);
-    assert!(parts.archive_context().turn(Sequence(1)).is_some());
+    assert!(parts.archive_context().write_delay(Sequence(1)).is_some());
 
     chain.put(0, 0..1).await;
     chain.wait(3, "it knows", |s| s.state == "diverged").await;
-    assert_eq!(parts.archive_context().turn(Sequence(1)), None);
+    assert_eq!(parts.archive_context().write_delay(Sequence(1)), None);
 
     let client = chain.client(3).await;
     let anybody = Hex([1; 32]);

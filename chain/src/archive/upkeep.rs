@@ -9,18 +9,18 @@ use wmall_rbft::{Sequence, Time};
 
 use super::candidates::NameSet;
 use super::error::ArchiveError;
-use super::prune::weakness;
-use super::scan::{Missing, Sealed};
-use super::status::{ArchivePart, Gap};
+use super::prune::reason_not_to_prune;
+use super::scan::{MissingItem, SealedArchive};
+use super::status::{ArchiveGap, ArchivePart};
 
 /// The interval between checks for a restore and for blocks to prune.
-const TICK: Duration = Duration::from_secs(3);
+const TICK_INTERVAL: Duration = Duration::from_secs(3);
 const SCAN_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum number of missing items that the status lists by name. The rest are only counted.
 const MAX_NAMED_GAPS: usize = 3;
 
 struct Upkeep<'a> {
-    sealed: Sealed<'a>,
+    sealed: SealedArchive<'a>,
     genesis_time: Time,
     invalid: NameSet,
     next_scan: Instant,
@@ -34,10 +34,10 @@ struct Upkeep<'a> {
 }
 
 /// Runs until the validator stops.
-pub(super) async fn upkeep(sealed: Sealed<'_>, genesis_time: Time) {
+pub(super) async fn upkeep(sealed: SealedArchive<'_>, genesis_time: Time) {
     let (invalid, oldest_written_ms, scanned_to, prune_error) = Default::default();
     let next_scan = Instant::now();
-    let backoff = TICK;
+    let backoff = TICK_INTERVAL;
     let mut upkeep = Upkeep {
         sealed,
         genesis_time,
@@ -54,12 +54,12 @@ pub(super) async fn upkeep(sealed: Sealed<'_>, genesis_time: Time) {
             // The archiver reports a store that is unreachable.
             tracing::debug!(%error, "cannot check the archive");
         }
-        tokio::time::sleep(sealed.buckets.interval(TICK)).await;
+        tokio::time::sleep(sealed.buckets.interval(TICK_INTERVAL)).await;
     }
 }
 
-fn gap_of(missing: &[Missing]) -> Option<Gap> {
-    let first_block = missing.iter().map(Missing::first_block).min()?;
+fn gap_of(missing: &[MissingItem]) -> Option<ArchiveGap> {
+    let first_block = missing.iter().map(MissingItem::first_block).min()?;
     let named: Vec<String> = missing
         .iter()
         .take(MAX_NAMED_GAPS)
@@ -72,7 +72,7 @@ fn gap_of(missing: &[Missing]) -> Option<Gap> {
         String::new()
     };
 
-    Some(Gap {
+    Some(ArchiveGap {
         first_block: Some(first_block),
         description: format!("{}{more}", named.join(", ")),
     })
@@ -80,7 +80,7 @@ fn gap_of(missing: &[Missing]) -> Option<Gap> {
 
 impl Upkeep<'_> {
     async fn tick(&mut self) -> Result<(), ArchiveError> {
-        let Sealed {
+        let SealedArchive {
             context,
             buckets,
             catalog,
@@ -107,7 +107,7 @@ impl Upkeep<'_> {
         let has_skipped = !unscanned.any(|next| next > end);
 
         if is_restored {
-            self.backoff = TICK;
+            self.backoff = TICK_INTERVAL;
         }
         if is_restored || has_skipped || Instant::now() >= self.next_scan {
             let missing = self.scan(end).await?;
@@ -116,7 +116,7 @@ impl Upkeep<'_> {
         }
 
         let now = wmall_runtime::clock::now_ms();
-        let weak = weakness(&protection, self.oldest_written_ms.unwrap_or(now), now);
+        let weak = reason_not_to_prune(&protection, self.oldest_written_ms.unwrap_or(now), now);
         context
             .status
             .set_weakness(weak.clone().or_else(|| self.prune_error.clone()));
@@ -135,7 +135,7 @@ impl Upkeep<'_> {
     }
 
     /// Scans, publishes the result, and schedules the next scan.
-    async fn scan(&mut self, end: Sequence) -> Result<Vec<Missing>, ArchiveError> {
+    async fn scan(&mut self, end: Sequence) -> Result<Vec<MissingItem>, ArchiveError> {
         let scanned = self.sealed.scan(end, &mut self.invalid).await?;
         self.sealed
             .context
@@ -146,7 +146,7 @@ impl Upkeep<'_> {
 
         if scanned.missing.is_empty() {
             self.next_scan = Instant::now() + SCAN_INTERVAL;
-            self.backoff = TICK;
+            self.backoff = TICK_INTERVAL;
         } else {
             self.next_scan = Instant::now() + self.backoff;
             self.backoff = (self.backoff + self.backoff / 2).min(SCAN_INTERVAL);
@@ -155,10 +155,10 @@ impl Upkeep<'_> {
     }
 
     /// Waits for this validator's turn, tries to repair each missing item, then scans again.
-    async fn repair(&mut self, end: Sequence, missing: &[Missing]) -> Result<(), ArchiveError> {
+    async fn repair(&mut self, end: Sequence, missing: &[MissingItem]) -> Result<(), ArchiveError> {
         let Some(delay) = missing
             .first()
-            .and_then(|first| self.sealed.context.turn(first.first_block()))
+            .and_then(|first| self.sealed.context.write_delay(first.first_block()))
         else {
             return Ok(());
         };

@@ -22,13 +22,13 @@ use crate::storage::vote_log::VoteLog;
 /// Interval between searches of the archive by a validator that is new, isolated or behind the archive.
 const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval between keep-alives to the supervisor while consensus does not run.
-const KEEP_ALIVE: Duration = Duration::from_secs(1);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sends keep-alives to the supervisor and never returns.
 async fn keep_alive() {
     loop {
         wmall_runtime::supervisor::alive();
-        tokio::time::sleep(KEEP_ALIVE).await;
+        tokio::time::sleep(KEEP_ALIVE_INTERVAL).await;
     }
 }
 
@@ -41,7 +41,7 @@ impl Engine {
         shutdown: &Shutdown,
     ) -> Result<Option<Vec<CertifiedCheckpoint>>, RunError> {
         self.update_links()?;
-        self.show();
+        self.publish_status();
 
         let newer = tokio::select! {
             newer = &mut events.newer_certificates => Some(newer.unwrap_or_default()),
@@ -94,7 +94,7 @@ impl Engine {
         self.step(Input::VotesLost(Nonce(u64::from_le_bytes(
             wmall_runtime::random::bytes(),
         ))));
-        self.append();
+        self.append_records();
     }
 
     /// Allows votes again once the archive's checkpoint is reached.
@@ -132,7 +132,7 @@ impl Engine {
         );
 
         self.tasks.abort_all();
-        self.show();
+        self.publish_status();
         tokio::select! {
             () = shutdown.requested() => {}
             () = keep_alive() => {}
@@ -147,7 +147,7 @@ impl Engine {
         let EngineParts {
             syncer,
             archive,
-            own,
+            local_events: own,
             recovery,
             ..
         } = &self.parts;
@@ -167,7 +167,7 @@ impl Engine {
 
             loop {
                 if is_due && is_new() {
-                    match recovery.begin(&syncer).await {
+                    match recovery.bootstrap(&syncer).await {
                         Ok(true) => drop(own.send(LocalEvent::Restored)),
                         // A new chain has no snapshot yet.
                         Ok(false) => {}
@@ -204,7 +204,10 @@ impl Engine {
 /// Advances the vote log to the state's stable checkpoint if the state is ahead, which happens after a state
 /// transfer or the loss of the vote log. Every skipped epoch is recorded, which voids this validator's
 /// earlier votes.
-pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunError> {
+pub(crate) fn adopt_stable_checkpoint(
+    votes: &mut VoteLog,
+    state: &LedgerState,
+) -> Result<(), RunError> {
     let Some(stable) = state
         .stable()
         .filter(|s| s.checkpoint.sequence > votes.durable().low())

@@ -15,12 +15,12 @@ use wmall_rbft::{Durable, Epoch, Sequence};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct BatchBounds {
     /// Maximum number of batches per block under the current parameters.
-    present: usize,
+    current: usize,
     /// Previous maximums, oldest first, each with the first block to which it no longer applied.
-    former: Vec<(Sequence, usize)>,
+    previous: Vec<(Sequence, usize)>,
     /// The last block before the current epoch, if the epoch started before this process did. The
     /// earlier limit is then unknown.
-    unseen: Option<Sequence>,
+    unobserved_epoch_base: Option<Sequence>,
     /// Size of the consensus window: how many blocks a proposal may be ahead of the stable checkpoint.
     window: u64,
 }
@@ -29,69 +29,69 @@ impl BatchBounds {
     /// Creates the limits for a replica that starts from the vote log state `durable`.
     pub(super) fn new(present: usize, window: u64, durable: &Durable) -> Self {
         let unseen = (durable.set.epoch() > Epoch(0)).then_some(durable.base);
-        Self::behind(present, window, unseen)
+        Self::with_epoch_base(present, window, unseen)
     }
 
     /// Creates the limits for an epoch that started after block `unseen`, or for the first epoch if it is
     /// `None`.
-    fn behind(present: usize, window: u64, unseen: Option<Sequence>) -> Self {
+    fn with_epoch_base(present: usize, window: u64, unseen: Option<Sequence>) -> Self {
         Self {
-            present,
-            former: Vec::new(),
-            unseen,
+            current: present,
+            previous: Vec::new(),
+            unobserved_epoch_base: unseen,
             window,
         }
     }
 
     /// Records that the maximum number of batches is `max` from block `since` on.
     pub(super) fn change(&mut self, since: Sequence, max: usize) {
-        let former = std::mem::replace(&mut self.present, max);
+        let former = std::mem::replace(&mut self.current, max);
         if former != max {
-            self.former.push((since, former));
+            self.previous.push((since, former));
         }
     }
 
     /// Whether a limit that was replaced at block `since` still applies, given a grace period of `windows`
     /// windows.
-    fn counts(&self, since: Sequence, windows: u64, stable: Sequence) -> bool {
+    fn still_applies(&self, since: Sequence, windows: u64, stable: Sequence) -> bool {
         since.0 + windows * self.window > stable.0
     }
 
     /// Returns the limits that still apply with a grace period of `windows` windows, oldest first.
-    fn all(&self, windows: u64, stable: Sequence) -> impl Iterator<Item = usize> {
+    fn active_limits(&self, windows: u64, stable: Sequence) -> impl Iterator<Item = usize> {
         let former = self
-            .former
+            .previous
             .iter()
-            .filter(move |(since, _)| self.counts(*since, windows, stable));
-        former.map(|(_, max)| *max).chain([self.present])
+            .filter(move |(since, _)| self.still_applies(*since, windows, stable));
+        former.map(|(_, max)| *max).chain([self.current])
     }
 
     /// Returns the maximum number of batches accepted in a proposal from another validator.
-    pub(super) fn accepted(&self, stable: Sequence) -> usize {
-        self.all(1, stable).fold(0, usize::max)
+    pub(super) fn accepted_count(&self, stable: Sequence) -> usize {
+        self.active_limits(1, stable).fold(0, usize::max)
     }
 
     /// Returns the maximum size in bytes accepted for a batch from another validator.
     pub(super) fn accepted_bytes(&self, stable: Sequence) -> usize {
-        MAX_BLOCK_BYTES / self.all(1, stable).next().unwrap_or(1).max(1)
+        MAX_BLOCK_BYTES / self.active_limits(1, stable).next().unwrap_or(1).max(1)
     }
 
     /// Returns the maximum number of batches in this validator's proposals. A higher limit takes effect only
     /// after two windows, when the larger batches of the old parameters are already in blocks.
-    pub(super) fn proposed(&self, stable: Sequence) -> usize {
-        self.all(2, stable).fold(usize::MAX, usize::min)
+    pub(super) fn proposed_count(&self, stable: Sequence) -> usize {
+        self.active_limits(2, stable).fold(usize::MAX, usize::min)
     }
 
     /// Returns the maximum size in bytes of this validator's batches, chosen so that slightly lagging
     /// validators accept them too.
     pub(super) fn own_batch_bytes(&self, stable: Sequence) -> usize {
         if self
-            .unseen
-            .is_some_and(|since| self.counts(since, 2, stable))
+            .unobserved_epoch_base
+            .is_some_and(|since| self.still_applies(since, 2, stable))
         {
             return MAX_TRANSACTION;
         }
-        MAX_BLOCK_BYTES / self.all(2, stable).fold(1, usize::max)
+        MAX_BLOCK_BYTES / self.active_limits(2, stable).fold(1, usize::max)
     }
 }
 
@@ -101,34 +101,39 @@ mod tests {
 
     /// Returns the count and size limits for peers, then for this validator. Sizes are given as batches per
     /// block.
-    fn at(bounds: &BatchBounds, stable: u64) -> [usize; 4] {
+    fn limits_at(bounds: &BatchBounds, stable: u64) -> [usize; 4] {
         let at = Sequence(stable);
         let [accepted, made] = [bounds.accepted_bytes(at), bounds.own_batch_bytes(at)]
             .map(|bytes| MAX_BLOCK_BYTES / bytes);
-        [bounds.accepted(at), accepted, bounds.proposed(at), made]
+        [
+            bounds.accepted_count(at),
+            accepted,
+            bounds.proposed_count(at),
+            made,
+        ]
     }
 
     #[test]
     fn batch_size_grows_only_after_the_old_count_limit_expires() {
-        let mut bounds = BatchBounds::behind(64, 40, None);
+        let mut bounds = BatchBounds::with_epoch_base(64, 40, None);
         bounds.change(Sequence(101), 8);
-        assert_eq!(at(&bounds, 140), [64, 64, 8, 64]);
-        assert_eq!(at(&bounds, 141), [8, 8, 8, 64]);
-        assert_eq!(at(&bounds, 181), [8; 4]);
+        assert_eq!(limits_at(&bounds, 140), [64, 64, 8, 64]);
+        assert_eq!(limits_at(&bounds, 141), [8, 8, 8, 64]);
+        assert_eq!(limits_at(&bounds, 181), [8; 4]);
     }
 
     #[test]
     fn batch_count_grows_only_after_the_old_size_limit_expires() {
-        let mut bounds = BatchBounds::behind(8, 40, None);
+        let mut bounds = BatchBounds::with_epoch_base(8, 40, None);
         bounds.change(Sequence(101), 64);
-        assert_eq!(at(&bounds, 140), [64, 8, 8, 64]);
-        assert_eq!(at(&bounds, 141), [64, 64, 8, 64]);
-        assert_eq!(at(&bounds, 181), [64; 4]);
+        assert_eq!(limits_at(&bounds, 140), [64, 8, 8, 64]);
+        assert_eq!(limits_at(&bounds, 141), [64, 64, 8, 64]);
+        assert_eq!(limits_at(&bounds, 181), [64; 4]);
     }
 
     #[test]
     fn batches_stay_small_while_the_previous_limits_are_unknown() {
-        let bounds = BatchBounds::behind(8, 40, Some(Sequence(100)));
+        let bounds = BatchBounds::with_epoch_base(8, 40, Some(Sequence(100)));
         assert_eq!(bounds.own_batch_bytes(Sequence(179)), MAX_TRANSACTION);
         assert_eq!(bounds.own_batch_bytes(Sequence(180)), MAX_BLOCK_BYTES / 8);
     }

@@ -15,15 +15,15 @@ const MIN_SAMPLES: usize = 3;
 
 /// Recent samples of local time minus proposal time, in milliseconds.
 #[derive(Default)]
-pub(super) struct Drift {
+pub(super) struct ClockDrift {
     samples: VecDeque<i64>,
     /// The timestamp of the last proposal, so that a retransmission is not sampled again.
     last: Option<Time>,
 }
 
-impl Drift {
+impl ClockDrift {
     /// Adds a sample for a proposal with timestamp `proposed` that arrived at `now`.
-    pub(super) fn hear(&mut self, proposed: Time, now: Time) {
+    pub(super) fn add_sample(&mut self, proposed: Time, now: Time) {
         if self.last.replace(proposed) == Some(proposed) {
             return;
         }
@@ -51,23 +51,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_late_proposal_and_its_retransmissions_are_no_drift() {
-        let mut drift = Drift::default();
-        (0..SAMPLES).for_each(|_| drift.hear(Time(1000), Time(9000)));
+    fn retransmitted_late_proposal_is_not_drift() {
+        let mut drift = ClockDrift::default();
+        (0..SAMPLES).for_each(|_| drift.add_sample(Time(1000), Time(9000)));
         assert_eq!(drift.ahead_ms(), 0);
     }
 
     #[test]
-    fn late_proposals_are_no_drift_until_all_are_late() {
-        let mut drift = Drift::default();
-        drift.hear(Time(1000), Time(1002));
-        (1..SAMPLES as u64).for_each(|n| drift.hear(Time(1000 + n), Time(9000 + n)));
+    fn drift_is_the_minimum_of_recent_samples() {
+        let mut drift = ClockDrift::default();
+        drift.add_sample(Time(1000), Time(1002));
+        (1..SAMPLES as u64).for_each(|n| drift.add_sample(Time(1000 + n), Time(9000 + n)));
         assert_eq!(drift.ahead_ms(), 2);
 
-        drift.hear(Time(1000), Time(9000));
+        drift.add_sample(Time(1000), Time(9000));
         assert_eq!(drift.ahead_ms(), 8000);
 
-        drift.hear(Time(u64::MAX), Time(9000));
+        drift.add_sample(Time(u64::MAX), Time(9000));
         assert_eq!(drift.ahead_ms(), i64::MIN, "a primary may claim any time");
     }
 }

@@ -11,7 +11,7 @@ use wmall_rbft::{
 };
 use wmall_tasks::SpawnBoxed;
 
-use super::adoption::adopt;
+use super::adoption::adopt_stable_checkpoint;
 use super::batch_bounds::BatchBounds;
 use super::event::LocalEvent;
 use super::{BUSY_BACKOFF, Engine, EngineParts};
@@ -19,7 +19,7 @@ use crate::error::RunError;
 use crate::network::Outgoing;
 use crate::status::ConsensusReport;
 use crate::storage::view::NextRules;
-use crate::sync::Distance;
+use crate::sync::MinimumLag;
 
 /// Validity period of this validator's system transactions, in milliseconds.
 const DUTY_VALIDITY_MS: u64 = 60_000;
@@ -37,10 +37,10 @@ impl Engine {
             Output::Send { message, .. } if self.withholds(&message) => {}
             Output::Send { to, message } => self.send(to, &message),
             Output::SendBatch { to, digest } => self.send_batch(to, digest),
-            Output::StoreBatch(digest, batch) => self.store(digest, batch),
+            Output::StoreBatch(digest, batch) => self.store_batch(digest, batch),
             Output::Busy(digest) => {
-                self.gather_from = Instant::now() + BUSY_BACKOFF;
-                self.under_way.remove(&digest);
+                self.next_batch_at = Instant::now() + BUSY_BACKOFF;
+                self.in_flight.remove(&digest);
                 self.parts
                     .mempool
                     .put_back(self.submitted.remove(&digest).into_iter().flatten());
@@ -48,11 +48,11 @@ impl Engine {
             }
             Output::DropBatch(digest) => {
                 self.pending.remove(&digest);
-                self.under_way.remove(&digest);
+                self.in_flight.remove(&digest);
                 self.parts.batches.remove(&[digest]);
             }
             Output::Execute(committed) => self.execute(committed),
-            Output::SyncState(certificate) => self.sync(certificate, Distance::Far),
+            Output::SyncState(certificate) => self.start_catch_up(certificate, MinimumLag::Far),
             // While catching up, the state is stale and the rejoin transaction would get the wrong nonce.
             Output::Rejoin(_) if self.parts.status.adopting().is_some() => {}
             Output::Rejoin(nonce) => self.submit_duty(duties::Act::Rejoin { nonce }.body())?,
@@ -78,7 +78,7 @@ impl Engine {
                     "started a new epoch"
                 );
 
-                self.parts.metrics.seats(set.size());
+                self.parts.metrics.register_seats(set.size());
                 let mut sets = (*self.parts.peers.rules().sets()).clone();
                 sets.insert(set);
                 self.parts.peers.rules().set_sets(sets);
@@ -123,10 +123,10 @@ impl Engine {
         }
     }
 
-    fn store(&mut self, digest: Digest, batch: Batch) {
+    fn store_batch(&mut self, digest: Digest, batch: Batch) {
         let bytes = batch.payload.len();
-        let own = self.parts.own.clone();
-        self.storing += bytes;
+        let own = self.parts.local_events.clone();
+        self.storing_bytes += bytes;
         self.parts.batches.store(digest, batch, move |written| {
             let _ = own.send(LocalEvent::BatchStored(digest, bytes, written));
         });
@@ -137,23 +137,23 @@ impl Engine {
         let own = proposal
             .batches
             .iter()
-            .filter_map(|batch| self.under_way.get(batch).copied());
-        self.parts.metrics.commit(proposal.sequence, own);
+            .filter_map(|batch| self.in_flight.get(batch).copied());
+        self.parts.metrics.record_committed(proposal.sequence, own);
         self.parts.executor.execute(committed);
     }
 
     /// Starts catching up to a checkpoint, from peers and also from the archive if the checkpoint is at least
     /// `least` ahead. If a catch-up is already running, the checkpoint is queued.
-    pub(super) fn sync(&mut self, certificate: Certificate, least: Distance) {
+    pub(super) fn start_catch_up(&mut self, certificate: Certificate, least: MinimumLag) {
         let wanted = certificate.vote.sequence;
         if self.syncing.is_some() {
-            self.to_sync = Some(certificate);
+            self.next_sync_target = Some(certificate);
             return;
         }
 
         self.syncing = Some(wanted);
-        let least = if self.is_left_alone {
-            Distance::Any
+        let least = if self.has_catch_up_failed {
+            MinimumLag::Any
         } else {
             least
         };
@@ -161,7 +161,7 @@ impl Engine {
 
         let EngineParts {
             syncer,
-            own,
+            local_events: own,
             recovery,
             ..
         } = &self.parts;
@@ -194,7 +194,7 @@ impl Engine {
 
         let (parameters, epoch) = {
             let state = ledger.state();
-            adopt(votes, &state)?;
+            adopt_stable_checkpoint(votes, &state)?;
             (Reader(&*state).parameters()?, state.head().epoch)
         };
 
@@ -214,15 +214,15 @@ impl Engine {
         );
 
         self.outbox = Outbox::default();
-        self.begun = Instant::now();
-        self.parameters_of = epoch;
-        self.written = 0;
-        self.durable = 0;
+        self.replica_started_at = Instant::now();
+        self.parameters_epoch = epoch;
+        self.written_records = 0;
+        self.synced_records = 0;
         self.syncing = None;
-        self.to_sync = None;
+        self.next_sync_target = None;
         self.records.clear();
-        self.stable.clear();
-        self.early.clear();
+        self.unsynced_checkpoints.clear();
+        self.deferred_blocks.clear();
         self.fetched.clear();
 
         // The new replica does not know the batches that are still being written, so requeue their
@@ -232,7 +232,7 @@ impl Engine {
             .put_back(std::mem::take(&mut self.submitted).into_values().flatten());
 
         self.forget_nonces();
-        self.allow_batches()?;
+        self.apply_batch_limits()?;
         self.start()?;
         self.requeue_own_batches();
         self.parts.mempool.wake();
@@ -360,11 +360,11 @@ impl Engine {
             members.push((*key, addresses));
         }
 
-        self.parts.peers.keep(&members);
+        self.parts.peers.set_validators(&members);
         Ok(())
     }
 
-    pub(super) fn show(&self) {
+    pub(super) fn publish_status(&self) {
         let replica = &self.replica;
         let set = self.replica.set();
         let doing = match replica.doing() {
@@ -381,11 +381,11 @@ impl Engine {
             view: replica.view().0,
             epoch: replica.epoch().0,
             seat: set.seat_of(&self.parts.key.public()).map(|seat| seat.0),
-            size: set.size(),
+            validator_count: set.size(),
             persisted: replica.agreed_archived().0,
-            doing,
+            state: doing,
             has_lost_votes: self.parts.votes.durable().amnesia.is_some(),
-            open_batches: self.under_way.len(),
+            open_batches: self.in_flight.len(),
             ahead_ms: self.drift.ahead_ms(),
         });
     }

@@ -9,7 +9,7 @@ use wmall_rbft::{
 
 /// A vote or view change that this validator's key signed, but that its vote log does not contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Foreign {
+pub(crate) enum UnloggedVote {
     #[error("this validator voted on block {} in view {}", .0.sequence, .0.view)]
     Vote(Vote),
     #[error("this validator requested a change to view {0}")]
@@ -21,14 +21,17 @@ pub(crate) fn find_unlogged_vote(
     durable: &Durable,
     key: &PublicKey,
     message: &Message,
-) -> Option<Foreign> {
+) -> Option<UnloggedVote> {
     // Skip a validator that lost its vote log: it does not vote until it rejoins, which voids its old votes.
     let own = durable
         .set
         .seat_of(key)
         .filter(|_| durable.amnesia.is_none())?;
 
-    let guard = Guard { durable, own };
+    let guard = VoteGuard {
+        durable,
+        own_seat: own,
+    };
     let vote = match message {
         Message::Pqc(entries) => entries.iter().find_map(|entry| {
             let certified = entry
@@ -59,7 +62,7 @@ pub(crate) fn find_unlogged_vote(
         }
         _ => None,
     };
-    vote.map(Foreign::Vote)
+    vote.map(UnloggedVote::Vote)
 }
 
 /// Whether a verified checkpoint proves that the vote log is out of date.
@@ -84,35 +87,35 @@ pub(crate) fn proves_log_stale(
 }
 
 /// Checks this validator's signatures in received messages against its vote log.
-struct Guard<'a> {
+struct VoteGuard<'a> {
     durable: &'a Durable,
-    own: Seat,
+    own_seat: Seat,
 }
 
-impl Guard<'_> {
-    fn view_change(&self, change: &ViewChange) -> Option<Foreign> {
+impl VoteGuard<'_> {
+    fn view_change(&self, change: &ViewChange) -> Option<UnloggedVote> {
         let Durable { set, view, .. } = self.durable;
-        if change.seat == self.own && change.epoch == set.epoch() && change.view > *view {
-            return Some(Foreign::View(change.view));
+        if change.seat == self.own_seat && change.epoch == set.epoch() && change.view > *view {
+            return Some(UnloggedVote::View(change.view));
         }
         let mut prepared = change.prepared.iter();
         prepared
             .find_map(|prepared| self.certificate(&prepared.certificate))
-            .map(Foreign::Vote)
+            .map(UnloggedVote::Vote)
     }
 
     fn certificate(&self, certificate: &Certificate) -> Option<Vote> {
-        let signed = certificate.seats().any(|seat| seat == self.own);
-        (signed && !self.knows(&certificate.vote)).then_some(certificate.vote)
+        let signed = certificate.seats().any(|seat| seat == self.own_seat);
+        (signed && !self.is_accounted_for(&certificate.vote)).then_some(certificate.vote)
     }
 
     fn vote(&self, vote: &SignedVote) -> Option<Vote> {
-        (vote.seat == self.own && !self.knows(&vote.vote)).then_some(vote.vote)
+        (vote.seat == self.own_seat && !self.is_accounted_for(&vote.vote)).then_some(vote.vote)
     }
 
     /// Whether the vote log can account for this vote. The log keeps only the latest vote for each sequence
     /// above the stable checkpoint.
-    fn knows(&self, vote: &Vote) -> bool {
+    fn is_accounted_for(&self, vote: &Vote) -> bool {
         let Durable {
             set,
             accepted,
@@ -142,7 +145,7 @@ mod tests {
     /// Only this validator's own vote, above the stable checkpoint and missing from its log, proves a
     /// duplicate key or a stale log.
     #[test]
-    fn a_vote_that_the_log_does_not_have_is_found_out() {
+    fn unlogged_own_vote_is_detected() {
         let keys: Vec<KeyFile> = (0..4).map(|_| KeyFile::generate().unwrap()).collect();
         let set = ValidatorSet::new(Epoch(0), keys.iter().map(KeyFile::public).collect()).unwrap();
         let durable = Durable::new(set.clone());
@@ -168,7 +171,7 @@ mod tests {
             &keys[0].public(),
             message,
         ) {
-            Some(Foreign::Vote(vote)) => Some(vote.sequence),
+            Some(UnloggedVote::Vote(vote)) => Some(vote.sequence),
             other => other.map(|_| Sequence(0)),
         };
 
@@ -206,17 +209,17 @@ mod tests {
         };
         assert_eq!(
             change(0, 2),
-            Some(Foreign::View(View(2))),
+            Some(UnloggedVote::View(View(2))),
             "the log says that it may vote in view 0"
         );
         assert_eq!((change(0, 0), change(1, 2)), (None, None));
 
-        let silent = Durable {
+        let lost_log = Durable {
             amnesia: Some(wmall_rbft::Nonce(1)),
             ..durable
         };
         assert_eq!(
-            found(&silent, &commit(0, 0, 3)),
+            found(&lost_log, &commit(0, 0, 3)),
             None,
             "one that has lost its memory knows that"
         );

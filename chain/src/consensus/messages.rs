@@ -16,7 +16,7 @@ const TWIN_REPORT_EXPIRY: Duration = Duration::from_secs(10);
 const TWIN_REPORT_MIN_DURATION: Duration = Duration::from_secs(7);
 
 impl Engine {
-    pub(super) fn heard(&mut self, (event, _share): Inbound) -> Result<(), RunError> {
+    pub(super) fn handle_peer_event(&mut self, (event, _share): Inbound) -> Result<(), RunError> {
         match event {
             PeerEvent::Message(verified) => {
                 // Sample only current proposals. Those queued while this validator was offline would skew the
@@ -28,7 +28,7 @@ impl Engine {
                         == (self.replica.epoch(), self.replica.view())
                 {
                     self.drift
-                        .hear(Time(proposal.time_ms), self.parts.clock.now());
+                        .add_sample(Time(proposal.time_ms), self.parts.clock.now());
                 }
 
                 match verified.message() {
@@ -52,7 +52,7 @@ impl Engine {
             PeerEvent::FutureEpoch(from) => self.step(Input::FutureEpoch(from)),
             PeerEvent::Refused(from) => {
                 if let Some(seat) = self.replica.set().seat_of(&from) {
-                    self.parts.metrics.refuse(seat);
+                    self.parts.metrics.count_rejected_message(seat);
                 }
             }
             PeerEvent::OwnKey(from) => {
@@ -68,12 +68,12 @@ impl Engine {
     /// peers may lie, so this fails only when more than F keep reporting it.
     fn handle_twin_report(&mut self, peer: PublicKey) -> Result<(), RunError> {
         let now = Instant::now();
-        self.twins
+        self.twin_reports
             .retain(|_, (_, last)| now.duration_since(*last) < TWIN_REPORT_EXPIRY);
-        self.twins.entry(peer).or_insert((now, now)).1 = now;
+        self.twin_reports.entry(peer).or_insert((now, now)).1 = now;
 
         let lasting = self
-            .twins
+            .twin_reports
             .values()
             .filter(|(first, last)| last.duration_since(*first) >= TWIN_REPORT_MIN_DURATION);
         if lasting.count() > self.replica.set().faulty() {

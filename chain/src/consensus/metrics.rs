@@ -22,7 +22,7 @@ pub(crate) struct EngineMetrics {
     refused: IntCounterVec,
     skipped: IntCounterVec,
     phases: HistogramVec,
-    last_turn: Option<(u64, ViewCause)>,
+    last_view_change: Option<(u64, ViewCause)>,
     /// Commit time of each block that is not executed yet. Bounded by the consensus window.
     committed: BTreeMap<Sequence, Instant>,
     /// Execution time of each block that is not final yet. Bounded by the consensus window.
@@ -65,7 +65,7 @@ impl EngineMetrics {
                 "phase",
                 &[ORDER, EXECUTE, FINALIZE],
             )?,
-            last_turn: None,
+            last_view_change: None,
             committed: BTreeMap::new(),
             executed: BTreeMap::new(),
         })
@@ -73,26 +73,26 @@ impl EngineMetrics {
 
     /// Counts the replica's latest view-change request, unless it is already counted.
     pub(crate) fn count_view_change(&mut self, last_turn: Option<(u64, ViewCause)>) {
-        if let Some((_, cause)) = last_turn.filter(|turn| Some(*turn) != self.last_turn) {
+        if let Some((_, cause)) = last_turn.filter(|turn| Some(*turn) != self.last_view_change) {
             self.views.with_label_values(&[cause.as_str()]).inc();
-            self.last_turn = last_turn;
+            self.last_view_change = last_turn;
         }
     }
 
     /// Creates the per-validator counters for a validator set of this size.
-    pub(crate) fn seats(&self, size: usize) {
+    pub(crate) fn register_seats(&self, size: usize) {
         for counters in [&self.commits, &self.refused, &self.skipped] {
             (0..size).for_each(|seat| drop(counters.with_label_values(&[&seat.to_string()])));
         }
     }
 
     /// Counts an invalid message from the validator with this index.
-    pub(crate) fn refuse(&self, seat: Seat) {
+    pub(crate) fn count_rejected_message(&self, seat: Seat) {
         self.refused.with_label_values(&[&seat.0.to_string()]).inc();
     }
 
     /// Counts a skipped transaction from a batch of the validator with this index.
-    pub(crate) fn skip(&self, seat: Seat) {
+    pub(crate) fn count_skipped_transaction(&self, seat: Seat) {
         self.skipped.with_label_values(&[&seat.0.to_string()]).inc();
     }
 
@@ -103,7 +103,7 @@ impl EngineMetrics {
 
     /// Records that a block was committed. `handed_over` has the submission times of this validator's batches
     /// in it.
-    pub(crate) fn commit(
+    pub(crate) fn record_committed(
         &mut self,
         block: Sequence,
         handed_over: impl IntoIterator<Item = Instant>,
@@ -115,7 +115,7 @@ impl EngineMetrics {
     }
 
     /// Records that a block was executed.
-    pub(crate) fn execute(&mut self, block: Sequence) {
+    pub(crate) fn record_executed(&mut self, block: Sequence) {
         if let Some(at) = self.committed.remove(&block) {
             self.observe(EXECUTE, at);
             self.executed.insert(block, Instant::now());
@@ -123,7 +123,7 @@ impl EngineMetrics {
     }
 
     /// Records that all blocks up to `last` are final.
-    pub(crate) fn finalize(&mut self, last: Sequence) {
+    pub(crate) fn record_finalized(&mut self, last: Sequence) {
         let later = self.executed.split_off(&last.next());
         let done = std::mem::replace(&mut self.executed, later);
         done.into_values().for_each(|at| self.observe(FINALIZE, at));
@@ -143,16 +143,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_phase_of_a_block_is_timed_once_and_nothing_is_kept() {
+    fn block_phases_are_timed_once_and_pruned() {
         let registry = Metrics::default();
         let mut metrics = EngineMetrics::new(&registry).unwrap();
 
         let handed_over = Instant::now();
-        metrics.commit(Sequence(1), [handed_over]);
-        metrics.commit(Sequence(2), [handed_over]);
-        metrics.commit(Sequence(3), []);
-        (1..=2).for_each(|block| metrics.execute(Sequence(block)));
-        metrics.finalize(Sequence(1));
+        metrics.record_committed(Sequence(1), [handed_over]);
+        metrics.record_committed(Sequence(2), [handed_over]);
+        metrics.record_committed(Sequence(3), []);
+        (1..=2).for_each(|block| metrics.record_executed(Sequence(block)));
+        metrics.record_finalized(Sequence(1));
         let count = |phase| {
             metrics
                 .phases
@@ -161,7 +161,7 @@ mod tests {
         };
         assert_eq!([ORDER, EXECUTE, FINALIZE].map(count), [2, 2, 1]);
 
-        metrics.finalize(Sequence(3));
+        metrics.record_finalized(Sequence(3));
         assert_eq!((metrics.committed.len(), metrics.executed.len()), (0, 0));
 
         let turn = Some((3, ViewCause::Late));

@@ -25,7 +25,7 @@ mod relay;
 mod state;
 mod transactions;
 
-pub(crate) use self::adoption::adopt;
+pub(crate) use self::adoption::adopt_stable_checkpoint;
 pub(crate) use self::event::LocalEvent;
 pub(crate) use self::metrics::EngineMetrics;
 
@@ -54,14 +54,14 @@ use crate::execution::{ExecutedBlock, Executor};
 use crate::mempool::Mempool;
 use crate::network::{Inbound, Peers, Queues};
 use crate::status::ConsensusStatus;
-use crate::storage::batch_log::{BatchLog, HeldBatch};
+use crate::storage::batch_log::{BatchLog, LoadedBatch};
 use crate::storage::ledger::{Lane, Ledger};
 use crate::storage::vote_log::VoteLog;
-use crate::sync::{Distance, Recovery, Syncer};
+use crate::sync::{ArchiveRecovery, MinimumLag, Syncer};
 use batch_bounds::BatchBounds;
-use drift::Drift;
-use pending::Pending;
-use quotas::Quotas;
+use drift::ClockDrift;
+use pending::PendingTransactions;
+use quotas::SendQuotas;
 
 /// Maximum number of queued events that are handled together, so that one sync of the vote log covers them.
 const MAX_EVENTS_PER_SYNC: usize = 512;
@@ -80,8 +80,8 @@ const BUSY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The channels that deliver events to the engine.
 pub(crate) struct Events {
-    pub(crate) own: UnboundedReceiver<LocalEvent>,
-    pub(crate) heard: Queues<Receiver<Inbound>>,
+    pub(crate) local: UnboundedReceiver<LocalEvent>,
+    pub(crate) inbound: Queues<Receiver<Inbound>>,
     /// Delivers the archive's certificates above the local checkpoint, once, at start. It is closed instead if
     /// the chain has no archive or the store is unreachable.
     pub(crate) newer_certificates: oneshot::Receiver<Vec<CertifiedCheckpoint>>,
@@ -103,9 +103,9 @@ pub(crate) struct EngineParts {
     pub(crate) peers: Arc<Peers>,
     /// Handle for catching up from the archive. `None` if the chain has no archive; stable blocks then count
     /// as archived.
-    pub(crate) recovery: Option<Arc<Recovery>>,
+    pub(crate) recovery: Option<Arc<ArchiveRecovery>>,
     /// Channel on which local threads and tasks report back to the engine.
-    pub(crate) own: UnboundedSender<LocalEvent>,
+    pub(crate) local_events: UnboundedSender<LocalEvent>,
     /// Address that this validator publishes on the chain. `None` leaves the address in the state unchanged.
     pub(crate) advertise: Option<String>,
     /// Addresses from the configuration for other validators that have moved.
@@ -122,34 +122,34 @@ pub(crate) struct Engine {
     is_starting: bool,
     /// When the replica was created, at startup or after a state transfer. Also tags its writes to the vote
     /// log.
-    begun: Instant,
+    replica_started_at: Instant,
     /// Records that have not been appended to the vote log yet.
     records: Vec<Record>,
     /// Number of records appended to the vote log since the replica was created.
-    written: u64,
+    written_records: u64,
     /// Number of those records that are synced.
-    durable: u64,
+    synced_records: u64,
     /// Stable checkpoints that are not durable yet, each with the number of synced records that
     /// makes it durable.
-    stable: VecDeque<(u64, Certificate)>,
-    pending: Pending,
+    unsynced_checkpoints: VecDeque<(u64, Certificate)>,
+    pending: PendingTransactions,
     /// Batches of this validator that consensus has not stored yet.
     submitted: BTreeMap<Digest, Vec<Transaction>>,
     /// This validator's batches that are not in an executed block yet, with the time each was submitted.
-    under_way: BTreeMap<Digest, Instant>,
+    in_flight: BTreeMap<Digest, Instant>,
     /// Earliest time at which the next batch may be built.
-    gather_from: Instant,
+    next_batch_at: Instant,
     /// Target checkpoint of the running catch-up, if any.
     syncing: Option<Sequence>,
     /// Checkpoint that was requested during the running catch-up, and is the next target.
-    to_sync: Option<Certificate>,
+    next_sync_target: Option<Certificate>,
     /// Whether the last catch-up failed. The next one then uses the archive even if few blocks are missing.
-    is_left_alone: bool,
+    has_catch_up_failed: bool,
     /// Peers that report another process with this validator's key, with the times of their first and latest
     /// reports.
-    twins: BTreeMap<PublicKey, (Instant, Instant)>,
+    twin_reports: BTreeMap<PublicKey, (Instant, Instant)>,
     /// The epoch whose chain parameters consensus currently uses.
-    parameters_of: Epoch,
+    parameters_epoch: Epoch,
     bounds: BatchBounds,
     /// Evidence of double voting that the chain has not recorded yet.
     evidence: Vec<Evidence>,
@@ -158,16 +158,16 @@ pub(crate) struct Engine {
     fetched: BTreeSet<Digest>,
     /// Executed blocks that are not reported to consensus yet, because a catch-up to an earlier block must be
     /// reported first.
-    early: BTreeMap<Sequence, ExecutedBlock>,
+    deferred_blocks: BTreeMap<Sequence, ExecutedBlock>,
     /// Bytes of batches that are being written and are not durable yet.
-    storing: usize,
+    storing_bytes: usize,
     /// Time of the next periodic maintenance: expiring transactions, resubmitting evidence and refreshing
     /// addresses.
-    expire_at: Time,
+    maintenance_at: Time,
     /// Time of the next check for an open roll call.
     roll_call_at: Time,
-    drift: Drift,
-    quotas: Quotas,
+    drift: ClockDrift,
+    quotas: SendQuotas,
     /// Background tasks, which are aborted when the engine is dropped.
     tasks: JoinSet<()>,
 }
@@ -182,34 +182,34 @@ impl Engine {
             parts.votes.durable(),
         );
         Self {
-            parameters_of,
+            parameters_epoch: parameters_of,
             bounds,
             evidence: Vec::new(),
             fetched: BTreeSet::new(),
-            early: BTreeMap::new(),
-            storing: 0,
-            expire_at: Time(0),
+            deferred_blocks: BTreeMap::new(),
+            storing_bytes: 0,
+            maintenance_at: Time(0),
             roll_call_at: Time(0),
-            drift: Drift::default(),
-            quotas: Quotas::default(),
+            drift: ClockDrift::default(),
+            quotas: SendQuotas::default(),
             tasks: JoinSet::new(),
             parts,
             replica,
             outbox: Outbox::default(),
             is_starting: true,
-            begun: Instant::now(),
+            replica_started_at: Instant::now(),
             records: Vec::new(),
-            written: 0,
-            durable: 0,
-            stable: VecDeque::new(),
-            pending: Pending::default(),
+            written_records: 0,
+            synced_records: 0,
+            unsynced_checkpoints: VecDeque::new(),
+            pending: PendingTransactions::default(),
             submitted: BTreeMap::new(),
-            under_way: BTreeMap::new(),
-            gather_from: Instant::now(),
+            in_flight: BTreeMap::new(),
+            next_batch_at: Instant::now(),
             syncing: None,
-            to_sync: None,
-            is_left_alone: false,
-            twins: BTreeMap::new(),
+            next_sync_target: None,
+            has_catch_up_failed: false,
+            twin_reports: BTreeMap::new(),
         }
     }
 
@@ -240,13 +240,13 @@ impl Engine {
             self.end_adoption();
             while self.tasks.try_join_next().is_some() {}
             self.flush()?;
-            self.show();
+            self.publish_status();
 
             let mempool = self.parts.mempool.clone();
             let wait = self.until_tick();
-            let gather_from = self.gather_from;
+            let gather_from = self.next_batch_at;
             let has_ready = mempool.has_ready();
-            let is_full = self.under_way.len() >= MAX_BATCHES_IN_FLIGHT;
+            let is_full = self.in_flight.len() >= MAX_BATCHES_IN_FLIGHT;
             let gather = async {
                 if is_full {
                     std::future::pending().await
@@ -260,25 +260,25 @@ impl Engine {
             tokio::select! {
                 biased;
                 () = shutdown.requested() => return Ok(()),
-                Some(event) = events.own.recv() => self.own(event)?,
-                Some(event) = events.heard.votes.recv() => self.heard(event)?,
+                Some(event) = events.local.recv() => self.handle_local_event(event)?,
+                Some(event) = events.inbound.votes.recv() => self.handle_peer_event(event)?,
                 () = tokio::time::sleep(wait) => self.step(Input::Tick),
                 () = gather => match has_ready {
-                    true => self.submit(),
+                    true => self.submit_batch(),
                     // Give more transactions time to join the first one.
-                    false => self.gather_from = gather_from.max(Instant::now() + BATCH_DELAY),
+                    false => self.next_batch_at = gather_from.max(Instant::now() + BATCH_DELAY),
                 },
-                Some(event) = events.heard.batches.recv(), if self.storing < MAX_STORING_BYTES => self.heard(event)?,
-                Some(event) = events.heard.followers.recv() => self.heard(event)?,
+                Some(event) = events.inbound.batches.recv(), if self.storing_bytes < MAX_STORING_BYTES => self.handle_peer_event(event)?,
+                Some(event) = events.inbound.followers.recv() => self.handle_peer_event(event)?,
                 else => return Err(RunError::Ended("a component of the validator")),
             }
 
             // Handle the queued events too, so that one sync of the vote log covers them all.
             for _ in 0..MAX_EVENTS_PER_SYNC {
-                if let Ok(event) = events.own.try_recv() {
-                    self.own(event)?;
-                } else if let Ok(event) = events.heard.votes.try_recv() {
-                    self.heard(event)?;
+                if let Ok(event) = events.local.try_recv() {
+                    self.handle_local_event(event)?;
+                } else if let Ok(event) = events.inbound.votes.try_recv() {
+                    self.handle_peer_event(event)?;
                 } else {
                     break;
                 }
@@ -294,23 +294,23 @@ impl Engine {
             self.step(Input::Tick);
         }
 
-        if self.storing < MAX_STORING_BYTES
-            && let Ok(event) = events.heard.batches.try_recv()
+        if self.storing_bytes < MAX_STORING_BYTES
+            && let Ok(event) = events.inbound.batches.try_recv()
         {
-            self.heard(event)?;
+            self.handle_peer_event(event)?;
         }
-        if let Ok(event) = events.heard.followers.try_recv() {
-            self.heard(event)?;
+        if let Ok(event) = events.inbound.followers.try_recv() {
+            self.handle_peer_event(event)?;
         }
 
         let may_gather =
-            self.under_way.len() < MAX_BATCHES_IN_FLIGHT && self.parts.mempool.has_ready();
-        if may_gather && Instant::now() >= self.gather_from + BATCH_DELAY {
-            self.submit();
+            self.in_flight.len() < MAX_BATCHES_IN_FLIGHT && self.parts.mempool.has_ready();
+        if may_gather && Instant::now() >= self.next_batch_at + BATCH_DELAY {
+            self.submit_batch();
         }
 
-        if now >= self.expire_at {
-            self.expire_at = now.plus(EXPIRE_EVERY_MS);
+        if now >= self.maintenance_at {
+            self.maintenance_at = now.plus(EXPIRE_EVERY_MS);
             self.parts.mempool.retry_relayed();
             // Leave a margin, because a block's time may lag slightly behind the local clock.
             self.parts
@@ -342,7 +342,7 @@ impl Engine {
                 continue;
             };
 
-            let done = self.enter(digest, &held, now);
+            let done = self.track_batch(digest, &held, now);
             batches.push(KnownBatch {
                 digest,
                 origin: held.batch.origin,
@@ -354,7 +354,7 @@ impl Engine {
         }
 
         self.update_links()?;
-        self.parts.metrics.seats(self.replica.set().size());
+        self.parts.metrics.register_seats(self.replica.set().size());
         let secret = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
         self.step(Input::Start {
             secret,
@@ -365,7 +365,7 @@ impl Engine {
     }
 
     /// Starts tracking the transactions of a stored batch. Returns true if none of them can execute any more.
-    fn enter(&mut self, digest: Digest, held: &HeldBatch, now: Time) -> bool {
+    fn track_batch(&mut self, digest: Digest, held: &LoadedBatch, now: Time) -> bool {
         let Self { parts, pending, .. } = self;
         // An unreadable state stops the executor. Until then, assume that no nonce is used.
         let next = |lane: &Lane| parts.ledger.next_nonce(lane).unwrap_or(0);
@@ -388,7 +388,7 @@ impl Engine {
         let outputs = self.replica.step(self.parts.clock.now(), input);
         if before != (self.replica.epoch(), self.replica.view()) {
             // The samples were measured against the previous primary's clock.
-            self.drift = Drift::default();
+            self.drift = ClockDrift::default();
         }
 
         self.records.extend(self.outbox.take(outputs));
@@ -400,7 +400,7 @@ impl Engine {
     /// Appends new records to the vote log, and carries out the outputs that no longer wait for a sync.
     fn flush(&mut self) -> Result<(), RunError> {
         loop {
-            self.append();
+            self.append_records();
             let Some(output) = self.outbox.pop() else {
                 return Ok(());
             };
@@ -410,35 +410,36 @@ impl Engine {
 
     /// Starts writing the new records to the vote log. `LocalEvent::VotesSynced` reports the
     /// result.
-    fn append(&mut self) {
+    fn append_records(&mut self) {
         if self.records.is_empty() {
             return;
         }
 
         let records = std::mem::take(&mut self.records);
         for record in &records {
-            self.written += 1;
+            self.written_records += 1;
             if let Record::Stable(certificate) = record {
-                self.stable.push_back((self.written, certificate.clone()));
+                self.unsynced_checkpoints
+                    .push_back((self.written_records, certificate.clone()));
             }
         }
 
         let count = records.len() as u64;
-        let begun = self.begun;
-        let own = self.parts.own.clone();
+        let begun = self.replica_started_at;
+        let own = self.parts.local_events.clone();
         self.parts.votes.append(&records, move |written| {
             let _ = own.send(LocalEvent::VotesSynced(begun, count, written.map(|_| ())));
         });
     }
 
-    fn own(&mut self, event: LocalEvent) -> Result<(), RunError> {
+    fn handle_local_event(&mut self, event: LocalEvent) -> Result<(), RunError> {
         match event {
             // These records belong to a replica that has been replaced, so nothing waits for them.
-            LocalEvent::VotesSynced(begun, _, Ok(())) if begun != self.begun => {}
+            LocalEvent::VotesSynced(begun, _, Ok(())) if begun != self.replica_started_at => {}
             LocalEvent::VotesSynced(_, count, Ok(())) => {
-                self.durable += count;
+                self.synced_records += count;
                 self.outbox.synced(count);
-                self.settle()?;
+                self.apply_durable_checkpoints()?;
             }
             LocalEvent::VotesSynced(_, _, Err(error)) => {
                 return Err(RunError::Write {
@@ -447,8 +448,8 @@ impl Engine {
                 });
             }
             LocalEvent::BatchStored(digest, bytes, Ok(())) => {
-                lower(&mut self.storing, bytes);
-                self.stored(digest);
+                lower(&mut self.storing_bytes, bytes);
+                self.on_batch_stored(digest);
             }
             LocalEvent::BatchStored(_, _, Err(error)) => {
                 return Err(RunError::Write {
@@ -456,7 +457,7 @@ impl Engine {
                     why: error.to_string(),
                 });
             }
-            LocalEvent::Executed(block) => self.executed(block?)?,
+            LocalEvent::Executed(block) => self.on_executed(block?)?,
             LocalEvent::Archive(ArchiveEvent::Archived(sequence)) => {
                 self.step(Input::Archived(sequence))
             }
@@ -465,16 +466,18 @@ impl Engine {
                     epoch, sequence, ..
                 } = certificate.vote;
                 if epoch == self.replica.epoch() && sequence > self.replica.executed() {
-                    self.sync(*certificate, Distance::Any);
+                    self.start_catch_up(*certificate, MinimumLag::Any);
                 }
             }
             LocalEvent::Archive(ArchiveEvent::NewerCertificates(newer)) => self.adopt_late(&newer),
-            LocalEvent::Synced(certificate, outcome) => self.synced(*certificate, outcome)?,
+            LocalEvent::Synced(certificate, outcome) => {
+                self.on_catch_up_finished(*certificate, outcome)?
+            }
             // When the running catch-up ends, it decides where consensus resumes.
             LocalEvent::Restored if self.syncing.is_some() => {}
             LocalEvent::Restored => self.restart_from_fetched_state()?,
             LocalEvent::Relayed(back) => {
-                self.gather_from = Instant::now()
+                self.next_batch_at = Instant::now()
                     + if back.is_empty() {
                         BATCH_DELAY
                     } else {
@@ -486,7 +489,7 @@ impl Engine {
         Ok(())
     }
 
-    fn stored(&mut self, digest: Digest) {
+    fn on_batch_stored(&mut self, digest: Digest) {
         let Some(held) = self.parts.batches.get(&digest) else {
             return;
         };
@@ -495,7 +498,7 @@ impl Engine {
         }
 
         let now = self.parts.ledger.state().head().time;
-        let done = self.enter(digest, &held, now);
+        let done = self.track_batch(digest, &held, now);
         if done {
             self.unload_done_batches(&[digest]);
         } else {

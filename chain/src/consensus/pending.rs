@@ -9,18 +9,18 @@ use wmall_rbft::{Digest, Time};
 use crate::storage::ledger::Lane;
 
 /// A transaction, identified by its batch and its index in that batch.
-type Entry = (Digest, usize);
+type TransactionRef = (Digest, usize);
 
 /// Index of the stored transactions that can still execute.
 #[derive(Debug, Default)]
-pub(crate) struct Pending {
-    /// Lane, nonce and expiry time of each transaction, by batch and index. These are its keys in `lanes` and
-    /// `ends`.
-    open: HashMap<Digest, BTreeMap<usize, (Lane, u64, u64)>>,
+pub(crate) struct PendingTransactions {
+    /// Lane, nonce and expiry time of each transaction, by batch and index. These are its keys in `by_lane` and
+    /// `by_expiry`.
+    by_batch: HashMap<Digest, BTreeMap<usize, (Lane, u64, u64)>>,
     /// The same transactions by lane and nonce.
-    lanes: HashMap<Lane, BTreeSet<(u64, Entry)>>,
+    by_lane: HashMap<Lane, BTreeSet<(u64, TransactionRef)>>,
     /// The same transactions by expiry time, the last block time at which they are valid.
-    ends: BTreeSet<(u64, Entry)>,
+    by_expiry: BTreeSet<(u64, TransactionRef)>,
     /// Cache of each lane's next nonce, kept up to date as blocks execute. Reading it from the state is slow.
     nonces: HashMap<Lane, u64>,
 }
@@ -28,7 +28,7 @@ pub(crate) struct Pending {
 /// Number of lanes above which the nonce cache is cleared.
 const MAX_CACHED_NONCES: usize = 100_000;
 
-impl Pending {
+impl PendingTransactions {
     /// Adds a batch. `next` reads a lane's next nonce from the state. Returns true if none of the batch's
     /// transactions can execute any more.
     pub(crate) fn insert<'a>(
@@ -49,11 +49,11 @@ impl Pending {
                 continue;
             }
 
-            self.lanes
+            self.by_lane
                 .entry(lane)
                 .or_default()
                 .insert((nonce, (digest, number)));
-            self.ends.insert((end, (digest, number)));
+            self.by_expiry.insert((end, (digest, number)));
             open.insert(number, (lane, nonce, end));
         }
 
@@ -63,7 +63,7 @@ impl Pending {
 
         let done = open.is_empty();
         if !done {
-            self.open.insert(digest, open);
+            self.by_batch.insert(digest, open);
         }
         done
     }
@@ -74,61 +74,62 @@ impl Pending {
             *known = next.max(*known);
         }
 
-        let Some(entries) = self.lanes.get_mut(lane) else {
+        let Some(entries) = self.by_lane.get_mut(lane) else {
             return Vec::new();
         };
         let later = entries.split_off(&(next, (Digest([0; 32]), 0)));
         let used = std::mem::replace(entries, later);
         if entries.is_empty() {
-            self.lanes.remove(lane);
+            self.by_lane.remove(lane);
         }
 
         used.into_iter()
-            .filter_map(|(_, entry)| self.close(entry))
+            .filter_map(|(_, entry)| self.remove_transaction(entry))
             .collect()
     }
 
     /// Removes the transactions that expired before block time `now`. Returns the batches that this leaves
     /// without executable transactions.
     pub(crate) fn expire(&mut self, now: Time) -> Vec<Digest> {
-        let later = self.ends.split_off(&(now.0, (Digest([0; 32]), 0)));
-        let over = std::mem::replace(&mut self.ends, later);
-        over.into_iter()
-            .filter_map(|(_, entry)| self.close(entry))
+        let later = self.by_expiry.split_off(&(now.0, (Digest([0; 32]), 0)));
+        let expired = std::mem::replace(&mut self.by_expiry, later);
+        expired
+            .into_iter()
+            .filter_map(|(_, entry)| self.remove_transaction(entry))
             .collect()
     }
 
     /// Removes a transaction that can no longer execute. Returns its batch if it was the last one in that
     /// batch.
-    fn close(&mut self, (digest, number): Entry) -> Option<Digest> {
-        let open = self.open.get_mut(&digest)?;
+    fn remove_transaction(&mut self, (digest, number): TransactionRef) -> Option<Digest> {
+        let open = self.by_batch.get_mut(&digest)?;
         let (lane, nonce, end) = open.remove(&number)?;
 
-        self.ends.remove(&(end, (digest, number)));
-        if let Some(entries) = self.lanes.get_mut(&lane) {
+        self.by_expiry.remove(&(end, (digest, number)));
+        if let Some(entries) = self.by_lane.get_mut(&lane) {
             entries.remove(&(nonce, (digest, number)));
             if entries.is_empty() {
-                self.lanes.remove(&lane);
+                self.by_lane.remove(&lane);
             }
         }
 
         if !open.is_empty() {
             return None;
         }
-        self.open.remove(&digest);
+        self.by_batch.remove(&digest);
         Some(digest)
     }
 
     /// Stops tracking a batch.
     pub(crate) fn remove(&mut self, digest: &Digest) {
         let numbers: Vec<usize> = self
-            .open
+            .by_batch
             .get(digest)
             .into_iter()
             .flat_map(|o| o.keys().copied())
             .collect();
         for number in numbers {
-            self.close((*digest, number));
+            self.remove_transaction((*digest, number));
         }
     }
 }
@@ -156,13 +157,13 @@ mod tests {
     }
 
     #[test]
-    fn batch_is_done_when_all_its_transactions_are_executed_or_expired() {
+    fn batch_is_done_when_no_transaction_can_execute() {
         let one = Digest([1; 32]);
         let other = Digest([2; 32]);
         let third = Digest([3; 32]);
         let lane = |sender: u8| (AccountId([sender; 32]), 0);
         let next = |lane: &Lane| if lane.0.0[0] == 1 { 5 } else { 0 };
-        let mut pending = Pending::default();
+        let mut pending = PendingTransactions::default();
         let now = Time(100);
 
         assert!(pending.insert(
@@ -191,7 +192,11 @@ mod tests {
         );
         assert_eq!(pending.expire(Time(151)), [one]);
         assert_eq!(pending.advance(&lane(1), 7), [other]);
-        assert!(pending.open.is_empty() && pending.lanes.is_empty() && pending.ends.is_empty());
+        assert!(
+            pending.by_batch.is_empty()
+                && pending.by_lane.is_empty()
+                && pending.by_expiry.is_empty()
+        );
 
         pending.insert(
             one,
@@ -200,6 +205,6 @@ mod tests {
             next,
         );
         pending.remove(&one);
-        assert!(pending.open.is_empty() && pending.ends.is_empty());
+        assert!(pending.by_batch.is_empty() && pending.by_expiry.is_empty());
     }
 }

@@ -15,9 +15,9 @@ const BURST: Duration = Duration::from_secs(1);
 
 /// The time until which each validator has spent its quota. The key `None` stands for all followers.
 #[derive(Default)]
-pub(super) struct Quotas(BTreeMap<Option<Seat>, Instant>);
+pub(super) struct SendQuotas(BTreeMap<Option<Seat>, Instant>);
 
-impl Quotas {
+impl SendQuotas {
     /// Whether a peer may be sent another batch, whatever its size.
     pub(super) fn allows(&self, seat: Option<Seat>, now: Instant) -> bool {
         self.0.get(&seat).is_none_or(|used| *used < now + BURST)
@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn greedy_peer_is_limited_to_its_own_quota() {
-        let mut quotas = Quotas::default();
+        let mut quotas = SendQuotas::default();
         let start = Instant::now();
         let mut mebibytes = |seat, after_ms| {
             let now = start + Duration::from_millis(after_ms);

@@ -12,7 +12,7 @@ use wmall_transport::progress;
 use crate::network::{Peers, Request, Response};
 
 /// Timeout for one relay attempt, across all peers.
-pub(crate) const LIMIT: Duration = Duration::from_secs(20);
+pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Sends transactions to the first validator that accepts any of them. Returns those that must be retried.
 pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> Vec<Transaction> {
@@ -43,7 +43,7 @@ pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> 
         None
     };
 
-    match progress::timeout(LIMIT, asked).await {
+    match progress::timeout(RELAY_TIMEOUT, asked).await {
         Ok(Some(again)) => {
             let wait = transactions
                 .into_iter()

@@ -9,20 +9,20 @@ use wmall_rbft::{Certificate, Digest, Input, Sequence, SetChange, Time};
 use super::Engine;
 use crate::error::RunError;
 use crate::execution::ExecutedBlock;
-use crate::sync::Distance;
+use crate::sync::MinimumLag;
 
 impl Engine {
     /// Passes stable checkpoints to the executor once the vote log has them durably, so that their state may
     /// overwrite the previous one. Without an archive, also reports them to consensus as archived.
-    pub(super) fn settle(&mut self) -> Result<(), RunError> {
+    pub(super) fn apply_durable_checkpoints(&mut self) -> Result<(), RunError> {
         while let Some((_, certificate)) = self
-            .stable
-            .pop_front_if(|(after, _)| *after <= self.durable)
+            .unsynced_checkpoints
+            .pop_front_if(|(after, _)| *after <= self.synced_records)
         {
             let sequence = certificate.vote.sequence;
-            self.parts.metrics.finalize(sequence);
+            self.parts.metrics.record_finalized(sequence);
             self.parts.executor.make_stable(certificate);
-            self.allow_batches()?;
+            self.apply_batch_limits()?;
             if self.parts.recovery.is_none() {
                 self.step(Input::Archived(sequence));
             }
@@ -34,31 +34,31 @@ impl Engine {
     /// block.
     pub(super) fn apply_epoch_parameters(&mut self) -> Result<(), RunError> {
         let epoch = self.parts.ledger.state().head().epoch;
-        if self.parameters_of != epoch {
+        if self.parameters_epoch != epoch {
             let parameters = Reader(&*self.parts.ledger.state()).parameters()?;
             self.bounds.change(
                 self.parts.ledger.state().head().sequence,
                 parameters.max_batches as usize,
             );
-            self.parameters_of = epoch;
-            self.allow_batches()?;
+            self.parameters_epoch = epoch;
+            self.apply_batch_limits()?;
         }
         Ok(())
     }
 
     /// Applies the batch limits for the current stable checkpoint to the network and to consensus.
-    pub(super) fn allow_batches(&mut self) -> Result<(), RunError> {
+    pub(super) fn apply_batch_limits(&mut self) -> Result<(), RunError> {
         let ledger = &self.parts.ledger;
         let peers = &self.parts.peers;
         let stable = Sequence(ledger.heights().stable);
-        peers.rules().allow_batches(
-            self.bounds.accepted(stable),
+        peers.rules().set_batch_limits(
+            self.bounds.accepted_count(stable),
             self.bounds.accepted_bytes(stable),
         );
 
         let archive_bound = Reader(&*ledger.state()).parameters()?.archive_bound;
         self.replica
-            .set_parameters(self.bounds.proposed(stable), archive_bound);
+            .set_parameters(self.bounds.proposed_count(stable), archive_bound);
         Ok(())
     }
 
@@ -91,7 +91,7 @@ impl Engine {
         Ok(())
     }
 
-    pub(super) fn executed(&mut self, block: ExecutedBlock) -> Result<(), RunError> {
+    pub(super) fn on_executed(&mut self, block: ExecutedBlock) -> Result<(), RunError> {
         self.apply_epoch_parameters()?;
         if block.is_fetched {
             let held = block
@@ -99,19 +99,19 @@ impl Engine {
                 .iter()
                 .filter(|batch| self.parts.batches.has(batch));
             self.fetched.extend(held);
-            self.release(block);
+            self.release_transactions(block);
             return Ok(());
         }
 
         self.check_rejoining(block.change.as_ref())?;
-        self.early.insert(block.sequence, block);
+        self.deferred_blocks.insert(block.sequence, block);
         self.report_executed_blocks();
         Ok(())
     }
 
     /// Reports executed blocks to consensus in order, stopping at the first gap.
     fn report_executed_blocks(&mut self) {
-        while let Some(entry) = self.early.first_entry()
+        while let Some(entry) = self.deferred_blocks.first_entry()
             && *entry.key() <= self.replica.executed().next()
         {
             let block = entry.remove();
@@ -124,13 +124,13 @@ impl Engine {
         let state = block.state;
         let change = block.change.clone();
 
-        self.parts.metrics.execute(sequence);
+        self.parts.metrics.record_executed(sequence);
         self.replica.set_wake_at(block.wake_at);
         if block.has_checkpoint {
             self.replica.request_checkpoint(sequence);
         }
 
-        let done = self.release(block);
+        let done = self.release_transactions(block);
         self.unload_done_batches(&done);
         self.step(Input::Executed {
             sequence,
@@ -142,13 +142,13 @@ impl Engine {
 
     /// Handles the end of a catch-up. Starts the queued catch-up, if any, and on success reports
     /// the new state to consensus.
-    pub(super) fn synced(
+    pub(super) fn on_catch_up_finished(
         &mut self,
         certificate: Certificate,
         outcome: Result<(), String>,
     ) -> Result<(), RunError> {
         self.syncing = None;
-        self.is_left_alone = outcome.is_err();
+        self.has_catch_up_failed = outcome.is_err();
         self.parts.syncer.status.record_progress(None);
 
         if self.parts.ledger.restored() > certificate.vote.sequence {
@@ -156,11 +156,11 @@ impl Engine {
         }
 
         if let Some(next) = self
-            .to_sync
+            .next_sync_target
             .take()
             .filter(|next| next.vote.sequence > certificate.vote.sequence)
         {
-            self.sync(next, Distance::Far);
+            self.start_catch_up(next, MinimumLag::Far);
         }
 
         if let Err(why) = outcome {
@@ -187,7 +187,7 @@ impl Engine {
             self.pending.remove(&digest);
             if !fetched.contains(&digest)
                 && let Some(held) = self.parts.batches.get(&digest)
-                && !self.enter(digest, &held, now)
+                && !self.track_batch(digest, &held, now)
             {
                 open.insert(digest);
             }

@@ -7,7 +7,7 @@ use wmall_rbft::{Batch, Digest, Input, Sequence};
 use wmall_tasks::SpawnBoxed;
 
 use super::event::LocalEvent;
-use super::pending::Pending;
+use super::pending::PendingTransactions;
 use super::{Engine, relay};
 use crate::execution::ExecutedBlock;
 use crate::network::MAX_SUBMITTED;
@@ -21,7 +21,7 @@ const DELAY_PER_BATCH: Duration = Duration::from_millis(20);
 impl Engine {
     /// Builds a batch from the mempool and submits it to consensus. A follower relays the transactions
     /// instead.
-    pub(super) fn submit(&mut self) {
+    pub(super) fn submit_batch(&mut self) {
         let has_seat = self
             .replica
             .set()
@@ -33,7 +33,7 @@ impl Engine {
 
         if !mempool.has_disk_space() {
             // Keep the remaining space for votes and for blocks with other validators' batches.
-            self.gather_from = Instant::now() + DISK_FULL_BACKOFF;
+            self.next_batch_at = Instant::now() + DISK_FULL_BACKOFF;
             return;
         }
 
@@ -64,18 +64,18 @@ impl Engine {
         );
 
         if batch.payload.len() < max / 4 {
-            self.gather_from = Instant::now() + DELAY_PER_BATCH * self.under_way.len() as u32;
+            self.next_batch_at = Instant::now() + DELAY_PER_BATCH * self.in_flight.len() as u32;
         }
 
         let digest = batch.digest();
-        self.under_way.insert(digest, Instant::now());
+        self.in_flight.insert(digest, Instant::now());
         self.submitted.insert(digest, transactions);
         self.step(Input::Submit(batch));
     }
 
     /// Removes the transactions whose nonces a block has used, and requeues those it skipped for a missing
     /// nonce. Returns the batches that have no executable transactions left.
-    pub(super) fn release(&mut self, block: ExecutedBlock) -> Vec<Digest> {
+    pub(super) fn release_transactions(&mut self, block: ExecutedBlock) -> Vec<Digest> {
         let ExecutedBlock {
             time,
             batches,
@@ -83,15 +83,15 @@ impl Engine {
             skipped,
             ..
         } = block;
-        self.under_way.retain(|batch, _| !batches.contains(batch));
+        self.in_flight.retain(|batch, _| !batches.contains(batch));
 
         let origins = skipped
             .iter()
-            .filter(|passed| !passed.is_early())
-            .map(|passed| &passed.origin);
+            .filter(|transaction| !transaction.can_execute_later())
+            .map(|transaction| &transaction.origin);
         origins
             .filter_map(|key| self.replica.set().seat_of(key))
-            .for_each(|seat| self.parts.metrics.skip(seat));
+            .for_each(|seat| self.parts.metrics.count_skipped_transaction(seat));
 
         let mut done = self.pending.expire(time);
         for (lane, next) in &lanes {
@@ -108,15 +108,15 @@ impl Engine {
     /// flight even if no block ever includes them, since their transactions may have executed in other
     /// batches.
     pub(super) fn unload_done_batches(&mut self, done: &[Digest]) {
-        self.under_way.retain(|batch, _| !done.contains(batch));
+        self.in_flight.retain(|batch, _| !done.contains(batch));
         self.parts.batches.unload(done);
     }
 
     /// Resets the tracked batches and nonces after a snapshot has replaced the state, skipping the blocks in
     /// between.
     pub(super) fn forget_nonces(&mut self) {
-        self.pending = Pending::default();
-        self.under_way.clear();
+        self.pending = PendingTransactions::default();
+        self.in_flight.clear();
         self.parts.mempool.reload_nonces();
     }
 
@@ -155,16 +155,16 @@ impl Engine {
             }
         }
 
-        self.under_way.clear();
+        self.in_flight.clear();
         self.parts.mempool.wake();
     }
 
     /// Relays transactions to a validator in the background. No further batch is built until that finishes.
     pub(super) fn relay(&mut self, transactions: Vec<Transaction>) {
-        self.parts.mempool.hand_over(&transactions);
-        self.gather_from = Instant::now() + 2 * relay::LIMIT;
+        self.parts.mempool.record_relayed(&transactions);
+        self.next_batch_at = Instant::now() + 2 * relay::RELAY_TIMEOUT;
         let peers = self.parts.peers.clone();
-        let own = self.parts.own.clone();
+        let own = self.parts.local_events.clone();
         self.tasks.spawn_boxed(async move {
             let _ = own.send(LocalEvent::Relayed(relay::relay(peers, transactions).await));
         });

@@ -3,7 +3,7 @@
 //!
 //! The in-memory state is updated immediately, so that the next block can execute during the write. Nothing
 //! visible or durable may get ahead of the block log: consensus, clients and the state database wait for
-//! [`Extender::conclude`].
+//! [`ChainExtender::finish_block`].
 
 use std::sync::Arc;
 
@@ -17,8 +17,8 @@ use wmall_rbft::{Digest, Proposal, PublicKey, Sequence, SetChange, Time};
 use super::recent::RecentBlocks;
 use crate::error::RunError;
 use crate::mempool::{Mempool, SkippedTransaction};
-use crate::signatures::Identified;
-use crate::storage::block_log::Appending;
+use crate::signatures::TransactionWithId;
+use crate::storage::block_log::PendingAppend;
 use crate::storage::decoded_batches::decode_batch;
 use crate::storage::ledger::{Lane, Ledger};
 
@@ -49,17 +49,17 @@ const MAX_UNFLUSHED_CHECKPOINTS: usize = 64;
 const MAX_UNFLUSHED_BYTES: usize = 64 << 20;
 
 /// A decoded batch: the key of the validator that created it, and its transactions.
-pub(crate) type Opened = (PublicKey, Vec<Identified>);
+pub(crate) type DecodedBatch = (PublicKey, Vec<TransactionWithId>);
 
 /// A block that is executed and is being written to the block log.
 pub(crate) struct AddedBlock {
-    appending: Appending,
+    appending: PendingAppend,
     receipts: Vec<Receipt>,
     block: ExecutedBlock,
 }
 
 impl AddedBlock {
-    /// Whether the write has finished, so that `Extender::conclude` will not block.
+    /// Whether the write has finished, so that `ChainExtender::finish_block` will not block.
     pub(crate) fn is_written(&mut self) -> bool {
         self.appending.is_written()
     }
@@ -67,13 +67,13 @@ impl AddedBlock {
 
 /// Appends blocks to the ledger, and tells the mempool about them.
 #[derive(Clone)]
-pub(crate) struct Extender {
+pub(crate) struct ChainExtender {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) mempool: Arc<Mempool>,
     pub(crate) recent: Arc<RecentBlocks>,
 }
 
-impl Extender {
+impl ChainExtender {
     /// Whether the state must be written to the database after the last replayed block is durable, to bound
     /// memory.
     pub(crate) fn must_flush_state(&self) -> bool {
@@ -98,7 +98,7 @@ impl Extender {
     }
 
     /// Waits until a block is durable, then makes it visible to clients. Must be called in block order.
-    pub(crate) fn conclude(&self, added: AddedBlock) -> Result<ExecutedBlock, RunError> {
+    pub(crate) fn finish_block(&self, added: AddedBlock) -> Result<ExecutedBlock, RunError> {
         let AddedBlock {
             appending,
             receipts,
@@ -118,14 +118,17 @@ impl Extender {
     pub(crate) fn replay_block(&self, block: StoredBlock) -> Result<AddedBlock, RunError> {
         let proposal = block.proposal();
         let open = |batch: &StoredBatch| {
-            Ok::<Opened, wmall_ledger::Malformed>((batch.origin, decode_batch(&batch.payload)?))
+            Ok::<DecodedBatch, wmall_ledger::Malformed>((
+                batch.origin,
+                decode_batch(&batch.payload)?,
+            ))
         };
-        let opened = block
+        let decoded = block
             .batches
             .iter()
             .map(open)
             .collect::<Result<Vec<_>, _>>();
-        let opened = opened.map_err(|e| {
+        let decoded = decoded.map_err(|e| {
             RunError::Folders(format!(
                 "cannot decode a batch of block {}: {e}",
                 block.header.sequence
@@ -133,7 +136,7 @@ impl Extender {
         })?;
 
         let wanted = block.header.hash();
-        let mut added = self.add_block(&proposal, opened, block.batches, Some(wanted))?;
+        let mut added = self.add_block(&proposal, decoded, block.batches, Some(wanted))?;
         added.block.is_fetched = true;
         Ok(added)
     }
@@ -143,11 +146,11 @@ impl Extender {
     pub(crate) fn add_block(
         &self,
         proposal: &Proposal,
-        opened: Vec<Opened>,
+        decoded: Vec<DecodedBatch>,
         batches: Vec<StoredBatch>,
         wanted: Option<Digest>,
     ) -> Result<AddedBlock, RunError> {
-        let (origins, (transactions, ids)): (Vec<PublicKey>, (Vec<_>, Vec<_>)) = opened
+        let (origins, (transactions, ids)): (Vec<PublicKey>, (Vec<_>, Vec<_>)) = decoded
             .into_iter()
             .flat_map(|(origin, transactions)| transactions.into_iter().map(move |t| (origin, t)))
             .unzip();
@@ -208,7 +211,7 @@ impl Extender {
                     receipts.push(receipt);
                 }
                 Outcome::Skipped(id, why) => {
-                    let passed = SkippedTransaction {
+                    let skipped_transaction = SkippedTransaction {
                         origin,
                         transaction,
                         id,
@@ -216,10 +219,10 @@ impl Extender {
                     };
                     // A nonce gap is not the origin's fault, because the missing transaction may be in another
                     // validator's batch. Neither is a full block.
-                    if !passed.is_early() {
+                    if !skipped_transaction.can_execute_later() {
                         self.recent.record_skipped(origin);
                     }
-                    skipped.push(passed);
+                    skipped.push(skipped_transaction);
                 }
             }
         }
@@ -252,7 +255,7 @@ impl Extender {
         let state = self
             .ledger
             .state_mut()
-            .add(&header, writes, has_checkpoint)?;
+            .apply_block(&header, writes, has_checkpoint)?;
 
         let is_fetched = false;
         let block = ExecutedBlock {

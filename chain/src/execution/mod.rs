@@ -6,7 +6,7 @@
 mod extend;
 mod recent;
 
-pub(crate) use self::extend::{ExecutedBlock, Extender};
+pub(crate) use self::extend::{ChainExtender, ExecutedBlock};
 pub(crate) use self::recent::RecentBlocks;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use wmall_rbft::{Certificate, Committed, Sequence};
 
 use crate::error::RunError;
 use crate::fault_point::FaultPoint;
-use crate::storage::batch_log::{BatchLog, HeldBatch};
+use crate::storage::batch_log::{BatchLog, LoadedBatch};
 use crate::storage::snapshots::{LocalSnapshot, SnapshotError, take};
 use extend::AddedBlock;
 
@@ -57,7 +57,7 @@ impl Executor {
     /// Starts the thread. `report` receives each executed block once it is durable, and the first error, after
     /// which the thread ends.
     pub(crate) fn start(
-        extender: Extender,
+        extender: ChainExtender,
         batches: Arc<BatchLog>,
         report: impl Fn(Result<ExecutedBlock, RunError>) + Send + 'static,
     ) -> std::io::Result<Self> {
@@ -115,7 +115,7 @@ impl Executor {
 /// The state of the executor thread.
 struct Worker {
     batches: Arc<BatchLog>,
-    extender: Extender,
+    extender: ChainExtender,
     report: Box<dyn Fn(Result<ExecutedBlock, RunError>) + Send>,
     /// Executed blocks that are not reported yet, each with its commit certificate unless it was fetched.
     unwritten: VecDeque<(AddedBlock, Option<Committed>)>,
@@ -124,7 +124,7 @@ struct Worker {
 impl Worker {
     fn run(mut self, tasks: &Receiver<Task>) {
         loop {
-            let done = match self.next(tasks) {
+            let done = match self.next_task(tasks) {
                 Ok(Some(task)) => self.perform(task),
                 Ok(None) => return,
                 Err(error) => Err(error),
@@ -137,7 +137,7 @@ impl Worker {
 
     /// Returns the next task, or `None` if all handles are dropped. Reports durable blocks first, and all
     /// remaining blocks before it waits for a task.
-    fn next(&mut self, tasks: &Receiver<Task>) -> Result<Option<Task>, RunError> {
+    fn next_task(&mut self, tasks: &Receiver<Task>) -> Result<Option<Task>, RunError> {
         loop {
             let must_wait = self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS;
             let is_written = self
@@ -162,7 +162,7 @@ impl Worker {
             return Ok(false);
         };
 
-        let block = self.extender.conclude(added)?;
+        let block = self.extender.finish_block(added)?;
         committed
             .into_iter()
             .for_each(|committed| self.extender.recent.record_committed(committed));
@@ -227,18 +227,18 @@ impl Worker {
             return Ok(());
         }
 
-        let mut opened = Vec::new();
+        let mut decoded = Vec::new();
         let mut stored = Vec::new();
         for digest in &committed.proposal.batches {
             // After a restart, an unreadable batch is dropped and fetched from peers again.
             let unreadable =
                 || RunError::Folders(format!("cannot read a batch of block {sequence}"));
             let held = self.batches.get(digest).ok_or_else(unreadable)?;
-            let HeldBatch {
+            let LoadedBatch {
                 batch,
                 transactions,
             } = Arc::unwrap_or_clone(held);
-            opened.push((batch.origin, transactions));
+            decoded.push((batch.origin, transactions));
             stored.push(StoredBatch {
                 origin: batch.origin,
                 payload: batch.payload,
@@ -247,7 +247,7 @@ impl Worker {
 
         let added = self
             .extender
-            .add_block(&committed.proposal, opened, stored, None)?;
+            .add_block(&committed.proposal, decoded, stored, None)?;
         self.unwritten.push_back((added, Some(committed)));
         Ok(())
     }
@@ -317,9 +317,9 @@ impl Worker {
 
 /// Replaces the state with that of a snapshot, if the snapshot is newer.
 fn restore_now(
-    Extender {
+    ChainExtender {
         ledger, mempool, ..
-    }: &Extender,
+    }: &ChainExtender,
     snapshot: &LocalSnapshot,
 ) -> Result<(), SnapshotError> {
     let snapshots = &ledger.snapshots;
@@ -342,7 +342,7 @@ fn restore_now(
 
     ledger
         .state_mut()
-        .replace(new, (&snapshot.checkpoint, &snapshot.ends))?;
+        .replace(new, &snapshot.checkpoint, &snapshot.ends)?;
     FaultPoint::StateReplaced.reach();
 
     // If the process crashes after replacing the state, the next start performs this step.

@@ -39,7 +39,7 @@ fn after_block(height: u64) -> PlaceView {
     }
 }
 
-fn failed(error: impl ToString) -> StateError {
+fn state_error(error: impl ToString) -> StateError {
     StateError(error.to_string())
 }
 
@@ -47,7 +47,8 @@ impl Index {
     /// Returns up to `max` entries up to block `stable`, and the position before which the next page starts.
     fn select(
         &self,
-        (of, filter): (Feed, ActivityFilter),
+        feed: Feed,
+        filter: ActivityFilter,
         stable: u64,
         max: usize,
     ) -> Result<(Page, Option<PlaceView>), StateError> {
@@ -55,7 +56,7 @@ impl Index {
         let mut page = Page::new();
         let mut last = filter.before.map_or(newest, |before| before.min(newest));
 
-        for (examined, entry) in self.feed(of, last).enumerate() {
+        for (examined, entry) in self.feed(feed, last).enumerate() {
             let (rank, deltas) = entry?;
             if rank.height < filter.from_height {
                 break;
@@ -75,11 +76,12 @@ impl Index {
     /// Returns each entry's changes with the balances after it, given the `balances` after block `head`.
     fn with_balances(
         &self,
-        (of, page): (Feed, &Page),
+        feed: Feed,
+        page: &Page,
         (head, mut balances): (u64, Deltas),
     ) -> Result<Vec<Vec<ChangeView>>, StateError> {
         let mut newer = self
-            .feed(of, after_block(head))
+            .feed(feed, after_block(head))
             .take(if self.next() > head { MAX_SUMMED } else { 0 });
 
         let mut all = Vec::new();
@@ -119,7 +121,8 @@ impl Index {
     pub(crate) async fn activity(
         self: Arc<Self>,
         reader: &BlockReader,
-        (of, filter): (Feed, ActivityFilter),
+        feed: Feed,
+        filter: ActivityFilter,
         max: usize,
     ) -> Result<ActivityView, StateError> {
         let ledger = reader.ledger.clone();
@@ -129,11 +132,11 @@ impl Index {
         drop(tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > stable)).await);
 
         let select = move || {
-            let (page, next) = index.select((of, filter), stable, max)?;
+            let (page, next) = index.select(feed, filter, stable, max)?;
             let state = ledger.state();
             let mut balances = Deltas::new();
             for asset in page.iter().flat_map(|(_, deltas)| deltas.keys()) {
-                let units = match of {
+                let units = match feed {
                     Feed::Account(id) => Reader(&*state)
                         .holding(&AccountId(id.0), *asset)?
                         .map(|held| held.balance),
@@ -143,7 +146,12 @@ impl Index {
             }
             Ok::<_, StateError>((page, next, (state.head().sequence.0, balances)))
         };
-        let (page, next, current) = reader.workers.users.run(select).await.map_err(failed)??;
+        let (page, next, current) = reader
+            .workers
+            .users
+            .run(select)
+            .await
+            .map_err(state_error)??;
 
         drop(
             tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > current.0)).await,
@@ -153,8 +161,8 @@ impl Index {
         let changes = reader
             .workers
             .users
-            .run(move || self.with_balances((of, &page), current));
-        let mut changes = changes.await.map_err(failed)??.into_iter();
+            .run(move || self.with_balances(feed, &page, current));
+        let mut changes = changes.await.map_err(state_error)??.into_iter();
 
         let mut entries = Vec::new();
         for ranks in ranks.chunk_by(|one, other| one.height == other.height) {

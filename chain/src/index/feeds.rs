@@ -55,9 +55,9 @@ pub(super) fn entries<'a>(
     accounts: impl Iterator<Item = &'a AccountId>,
     rank: PlaceView,
 ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-    let of = |account: AccountId| Feed::Account(account.into());
+    let feed_of = |account: AccountId| Feed::Account(account.into());
     let mut all: BTreeMap<_, _> = accounts
-        .map(|account| (prefix(of(*account)), Deltas::new()))
+        .map(|account| (prefix(feed_of(*account)), Deltas::new()))
         .collect();
 
     for event in receipt.ledger_events() {
@@ -71,16 +71,18 @@ pub(super) fn entries<'a>(
                 from,
                 to,
                 units,
-            } => (asset, units, [(of(from), -1), (of(to), 1)]),
+            } => (asset, units, [(feed_of(from), -1), (feed_of(to), 1)]),
             LedgerEvent::Fee { asset, from, units } => {
-                (asset, units, [(of(from), -1), (of(fee_pot()), 1)])
+                (asset, units, [(feed_of(from), -1), (feed_of(fee_pot()), 1)])
             }
             LedgerEvent::Issue { asset, to, units } => {
-                (asset, units, [(of(to), 1), (Feed::Supply(asset.0), 1)])
+                (asset, units, [(feed_of(to), 1), (Feed::Supply(asset.0), 1)])
             }
-            LedgerEvent::Burn { asset, from, units } => {
-                (asset, units, [(of(from), -1), (Feed::Supply(asset.0), -1)])
-            }
+            LedgerEvent::Burn { asset, from, units } => (
+                asset,
+                units,
+                [(feed_of(from), -1), (Feed::Supply(asset.0), -1)],
+            ),
             _ => continue,
         };
 

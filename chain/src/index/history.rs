@@ -12,7 +12,7 @@ use super::store::{Index, transactions};
 use crate::storage::reader::BlockReader;
 
 /// Delay before retrying after an index update has failed.
-const PAUSE: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Indexes new blocks and drops old ones from the index, until the process stops.
 pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
@@ -29,7 +29,7 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
         }
 
         let mut leaving = Vec::new();
-        for height in index.leaving(executed) {
+        for height in index.expiring_blocks(executed) {
             match reader.read_in_background(Sequence(height)).await {
                 Ok(block) => leaving.extend(block),
                 // The archive may be unavailable. Drop the blocks that were read now, and the rest later.
@@ -43,7 +43,7 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
         if let Ok(Err(error)) = wmall_tasks::blocking(advance).await {
             tracing::error!(name: "new_transactions_are_not_found_by_account_and_topic_it_is_tried_again", %error, "cannot update the transaction index, so account and topic histories lack new \
                  transactions; retrying");
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
@@ -53,7 +53,8 @@ impl Index {
     pub(crate) async fn history(
         self: Arc<Self>,
         reader: &BlockReader,
-        (of, from): (Subject, PlaceView),
+        subject: Subject,
+        from: PlaceView,
         max: usize,
     ) -> Result<HistoryView, StateError> {
         let stable = reader.ledger.heights().stable;
@@ -61,7 +62,7 @@ impl Index {
         let found = reader
             .workers
             .users
-            .run(move || self.places(&of, (from, stable), max))
+            .run(move || self.positions(&subject, from, stable, max))
             .await;
         let (places, next) = found.map_err(|e| StateError(e.to_string()))??;
 

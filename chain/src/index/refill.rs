@@ -15,16 +15,16 @@ use super::store::Index;
 use crate::storage::reader::BlockReader;
 
 /// Delay between checks while the index is complete.
-const IDLE: Duration = Duration::from_secs(1);
-const RETRY: Duration = Duration::from_secs(5);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Runs until the validator stops.
 pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
     let mut is_failing = false;
     loop {
-        let lacking = index.lacking(blocks.ledger.heights().executed);
+        let lacking = index.missing_blocks(blocks.ledger.heights().executed);
         if lacking.is_empty() {
-            tokio::time::sleep(IDLE).await;
+            tokio::time::sleep(IDLE_INTERVAL).await;
             continue;
         }
 
@@ -33,7 +33,7 @@ pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
             if !is_failing {
                 tracing::warn!(%error, first = index.first(), "cannot refill the index; retrying");
             }
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         is_failing = refilled.is_err();
     }

@@ -15,19 +15,19 @@ use wmall_ledger::{Position, Reader, StateError};
 use crate::storage::ledger::Ledger;
 
 /// How long one search updates the index before it fails.
-const UPDATE_TIME: Duration = Duration::from_secs(3);
+const MAX_UPDATE_TIME: Duration = Duration::from_secs(3);
 /// Number of products that are indexed in one step.
-const STEP: usize = 512;
+const PRODUCTS_PER_STEP: usize = 512;
 const SCHEMA: &str = "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE;
     PRAGMA cache_size = -16000;
     CREATE TABLE ranks (product INTEGER PRIMARY KEY, place INTEGER);
     CREATE VIRTUAL TABLE products USING fts5(terms, content = '', contentless_delete = 1, detail = none, tokenize = ascii);";
 
-fn failed(error: impl std::fmt::Display) -> StateError {
+fn index_error(error: impl std::fmt::Display) -> StateError {
     StateError(format!("search index error: {error}"))
 }
 
-struct Database {
+struct SearchDatabase {
     connection: Connection,
     /// The first product that the build has not read yet.
     unread: Option<u128>,
@@ -35,11 +35,11 @@ struct Database {
     changed: BTreeSet<u32>,
 }
 
-impl Database {
+impl SearchDatabase {
     fn create(path: &Path) -> Result<Self, StateError> {
-        std::fs::File::create(path).map_err(failed)?;
-        let connection = Connection::open(path).map_err(failed)?;
-        connection.execute_batch(SCHEMA).map_err(failed)?;
+        std::fs::File::create(path).map_err(index_error)?;
+        let connection = Connection::open(path).map_err(index_error)?;
+        connection.execute_batch(SCHEMA).map_err(index_error)?;
         Ok(Self {
             connection,
             unread: Some(0),
@@ -77,38 +77,38 @@ impl Database {
     /// Returns the next products to index, or none once the index is current.
     fn next_products(&mut self, state: Reader<'_>) -> Result<Vec<Product>, StateError> {
         if let Some(from) = self.unread {
-            let page = state.scan(&PRODUCTS, from..=u32::MAX.into(), STEP)?;
+            let page = state.scan(&PRODUCTS, from..=u32::MAX.into(), PRODUCTS_PER_STEP)?;
             self.unread = page.last().map(|(last, _)| last.0 + 1);
             if !page.is_empty() {
                 return Ok(page.into_iter().map(|(_, product)| product).collect());
             }
         }
 
-        let ids = std::iter::from_fn(|| self.changed.pop_first()).take(STEP);
+        let ids = std::iter::from_fn(|| self.changed.pop_first()).take(PRODUCTS_PER_STEP);
         ids.filter_map(|id| state.get(&PRODUCTS, &Position(id.into())).transpose())
             .collect()
     }
 }
 
-impl SearchIndex for Database {
+impl SearchIndex for SearchDatabase {
     fn find(&self, clauses: &[Clause], from: u64, max: usize) -> Result<Vec<u64>, StateError> {
         let any = |clause: &Clause| format!("(\"{}\")", clause.join("\" OR \""));
         let expression = Vec::from_iter(clauses.iter().map(any)).join(" AND ");
         let select = "SELECT rowid FROM products WHERE products MATCH ? AND rowid >= ? ORDER BY rowid LIMIT ?";
-        let mut select = self.connection.prepare(select).map_err(failed)?;
+        let mut select = self.connection.prepare(select).map_err(index_error)?;
 
         let from = i64::try_from(from).unwrap_or(i64::MAX);
         let ranks = select.query_map(params![expression, from, max as i64], |row| {
             Ok(row.get::<_, i64>(0)? as u64)
         });
-        ranks.and_then(Iterator::collect).map_err(failed)
+        ranks.and_then(Iterator::collect).map_err(index_error)
     }
 }
 
 pub(crate) struct ProductIndex {
     path: PathBuf,
     /// `None` before the first search, and after an error.
-    database: Option<Database>,
+    database: Option<SearchDatabase>,
 }
 
 impl ProductIndex {
@@ -127,7 +127,7 @@ impl ProductIndex {
         let started = Instant::now();
         let changed = ledger.state().take_changed_products();
         let known = self.database.take().filter(|_| changed.is_some());
-        let mut database = known.map_or_else(|| Database::create(&self.path), Ok)?;
+        let mut database = known.map_or_else(|| SearchDatabase::create(&self.path), Ok)?;
         database.changed.extend(changed.unwrap_or_default());
 
         let results = loop {
@@ -136,8 +136,8 @@ impl ProductIndex {
                 break Ok(search.run(Reader(&ledger.view()), &database)?);
             }
 
-            database.put(&products).map_err(failed)?;
-            if started.elapsed() > UPDATE_TIME {
+            database.put(&products).map_err(index_error)?;
+            if started.elapsed() > MAX_UPDATE_TIME {
                 break Err(StateError(
                     "this validator is building its search index; try again".into(),
                 ));
@@ -156,11 +156,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_product_loses_its_old_terms_and_rank() {
+    fn changed_product_loses_old_terms_and_rank() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("index");
         std::fs::write(&path, "damaged").unwrap();
-        let database = Database::create(&path).unwrap();
+        let database = SearchDatabase::create(&path).unwrap();
         let product = |id, name: &str, stars| Product {
             id,
             merchant: wmall_ledger::AccountId([1; 32]),

@@ -62,16 +62,16 @@ const BLOCKS_PER_WRITE: u64 = 32;
 pub(crate) struct Index {
     store: Box<dyn Store>,
     /// Maximum number of blocks that the index covers.
-    max: u64,
+    max_blocks: u64,
     /// The indexed range: the first indexed block, and the next block to index.
-    blocks: watch::Sender<(u64, u64)>,
+    range: watch::Sender<(u64, u64)>,
     /// Held while the range of blocks changes, at either end.
     writing: Mutex<()>,
     /// The first block whose recipients are indexed. The refill indexes earlier blocks again.
     recipients_from: AtomicU64,
 }
 
-fn failed(error: &dyn std::fmt::Display) -> StateError {
+fn index_error(error: &dyn std::fmt::Display) -> StateError {
     StateError(format!("transaction index error: {error}"))
 }
 
@@ -91,14 +91,14 @@ fn subject_key(subject: &Subject) -> Vec<u8> {
     }
 }
 
-fn place_key(subject: &Subject, place: PlaceView) -> Vec<u8> {
+fn position_key(subject: &Subject, place: PlaceView) -> Vec<u8> {
     let mut key = subject_key(subject);
     key.extend(place.height.to_be_bytes());
     key.extend(place.index.to_be_bytes());
     key
 }
 
-fn place_of(key: &[u8]) -> Option<PlaceView> {
+fn position_from_key(key: &[u8]) -> Option<PlaceView> {
     let (rest, index) = key.split_last_chunk::<4>()?;
     let (_, height) = rest.split_last_chunk::<8>()?;
     Some(PlaceView {
@@ -112,7 +112,7 @@ fn place_of(key: &[u8]) -> Option<PlaceView> {
 pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, StateError> {
     let mut all = Vec::new();
     for batch in &block.batches {
-        all.extend(read_batch(&batch.payload).map_err(|e| failed(&e))?);
+        all.extend(read_batch(&batch.payload).map_err(|e| index_error(&e))?);
     }
 
     // Skipped transactions have no receipt. Most blocks skip none, and then no ids need to be computed.
@@ -192,7 +192,7 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
         all.extend(
             accounts
                 .chain(topics)
-                .map(|subject| (place_key(&subject, at), Vec::new())),
+                .map(|subject| (position_key(&subject, at), Vec::new())),
         );
     }
     Ok(all)
@@ -218,7 +218,7 @@ fn migrate(store: &dyn Store) -> Result<(), StoreError> {
             if let Some((id, place)) = key
                 .get(1..)
                 .and_then(<[u8]>::first_chunk)
-                .zip(place_of(&key))
+                .zip(position_from_key(&key))
             {
                 let feed = feeds::prefix(Feed::Account(AccountId(*id).into()));
                 let index = place.index | AFTER_SCHEDULED;
@@ -243,43 +243,43 @@ impl Index {
     pub(crate) fn open(directory: &Path, max: u64) -> Result<Self, StateError> {
         let path = directory.join("transactions");
         let store = LsmStore::open_trusted(&path).map_or_else(|| LsmStore::create_anew(&path), Ok);
-        let store = Buffered::new(store.map_err(|e| failed(&e))?);
-        migrate(&store).map_err(|e| failed(&e))?;
+        let store = Buffered::new(store.map_err(|e| index_error(&e))?);
+        migrate(&store).map_err(|e| index_error(&e))?;
 
-        let known = store.get(BLOCKS).map_err(|e| failed(&e))?;
+        let known = store.get(BLOCKS).map_err(|e| index_error(&e))?;
         let blocks = known
             .and_then(|bytes| decode(&bytes).ok())
             .filter(|(first, next)| first <= next);
         let blocks = blocks.unwrap_or((1, 1));
         let recipients_from = store
             .get(RECIPIENTS_FROM)
-            .map_err(|e| failed(&e))?
+            .map_err(|e| index_error(&e))?
             .and_then(|bytes| decode(&bytes).ok());
 
         Ok(Self {
             recipients_from: recipients_from.unwrap_or(blocks.1).into(),
             store: Box::new(store),
-            max,
-            blocks: watch::Sender::new(blocks),
+            max_blocks: max,
+            range: watch::Sender::new(blocks),
             writing: Mutex::default(),
         })
     }
 
     /// Returns the first indexed block.
     pub(crate) fn first(&self) -> u64 {
-        self.blocks.borrow().0
+        self.range.borrow().0
     }
 
     /// Returns the next block to index.
     pub(crate) fn next(&self) -> u64 {
-        self.blocks.borrow().1
+        self.range.borrow().1
     }
 
     /// Returns the next blocks to drop from the index because they are too old. The caller must read them and
     /// pass them to [`Self::advance`], which derives their keys from them.
-    pub(crate) fn leaving(&self, executed: u64) -> Range<u64> {
-        let (first, next) = *self.blocks.borrow();
-        let oldest = (executed + 1).saturating_sub(self.max);
+    pub(crate) fn expiring_blocks(&self, executed: u64) -> Range<u64> {
+        let (first, next) = *self.range.borrow();
+        let oldest = (executed + 1).saturating_sub(self.max_blocks);
         first..oldest.clamp(first, next.min(first.saturating_add(2 * BLOCKS_PER_WRITE)))
     }
 
@@ -294,9 +294,9 @@ impl Index {
         leaving: &[StoredBlock],
     ) -> Result<(), StateError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut first, mut next) = *self.blocks.borrow();
+        let (mut first, mut next) = *self.range.borrow();
         let oldest = (executed + 1)
-            .saturating_sub(self.max)
+            .saturating_sub(self.max_blocks)
             .max(blocks.first().0);
 
         let mut changes = Changes::new();
@@ -304,8 +304,8 @@ impl Index {
             // All indexed blocks are too old, or a snapshot restore has left a gap.
             first = oldest;
             next = oldest;
-            self.blocks.send_replace((first, next));
-            self.store.clear().map_err(|e| failed(&e))?;
+            self.range.send_replace((first, next));
+            self.store.clear().map_err(|e| index_error(&e))?;
         } else {
             // A refill may have lowered the first block since the caller chose the blocks to drop.
             let expected = first..;
@@ -329,8 +329,8 @@ impl Index {
             .max(next);
         for height in next..end {
             let block = blocks.read(Sequence(height))?;
-            let block =
-                block.ok_or_else(|| failed(&format!("block {height} is not in the block log")))?;
+            let block = block
+                .ok_or_else(|| index_error(&format!("block {height} is not in the block log")))?;
             changes.extend(
                 entries(&block)?
                     .into_iter()
@@ -344,9 +344,9 @@ impl Index {
             Some(encode(&self.recipients_from.load(Relaxed))),
         );
 
-        self.blocks.send_replace((first, next));
-        self.store.apply(&changes).map_err(|e| failed(&e))?;
-        self.blocks.send_replace((first, end));
+        self.range.send_replace((first, next));
+        self.store.apply(&changes).map_err(|e| index_error(&e))?;
+        self.range.send_replace((first, end));
         Ok(())
     }
 
@@ -356,11 +356,11 @@ impl Index {
 
     /// Returns the blocks that the index should cover, but that precede its first completely
     /// indexed block.
-    pub(crate) fn lacking(&self, executed: u64) -> Range<u64> {
-        (executed + 1).saturating_sub(self.max).max(1)..self.first_complete()
+    pub(crate) fn missing_blocks(&self, executed: u64) -> Range<u64> {
+        (executed + 1).saturating_sub(self.max_blocks).max(1)..self.first_complete()
     }
 
-    /// Indexes the consecutive blocks of `heights`, which end where [`Self::lacking`] does. Readers see
+    /// Indexes the consecutive blocks of `heights`, which end where [`Self::missing_blocks`] does. Readers see
     /// none of them until all are indexed.
     pub(crate) fn prepend(
         &self,
@@ -368,7 +368,7 @@ impl Index {
         mut blocks: impl Iterator<Item = Result<StoredBlock, StateError>>,
     ) -> Result<(), StateError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let (first, next) = *self.blocks.borrow();
+        let (first, next) = *self.range.borrow();
         if heights.end != self.first_complete() {
             return Ok(());
         }
@@ -378,13 +378,13 @@ impl Index {
                 .next()
                 .transpose()?
                 .filter(|block| block.header.sequence.0 == height);
-            let block = block.ok_or_else(|| failed(&format!("block {height} is missing")))?;
+            let block = block.ok_or_else(|| index_error(&format!("block {height} is missing")))?;
             let changes = entries(&block)?
                 .into_iter()
                 .map(|(key, value)| (key, Some(value)));
             self.store
                 .apply(&changes.collect())
-                .map_err(|e| failed(&e))?;
+                .map_err(|e| index_error(&e))?;
         }
 
         let first = first.min(heights.start);
@@ -392,25 +392,26 @@ impl Index {
             (BLOCKS.to_vec(), Some(encode(&(first, next)))),
             (RECIPIENTS_FROM.to_vec(), Some(encode(&heights.start))),
         ]);
-        self.store.apply(&range).map_err(|e| failed(&e))?;
+        self.store.apply(&range).map_err(|e| index_error(&e))?;
 
         self.recipients_from.store(heights.start, Relaxed);
-        self.blocks.send_replace((first, next));
+        self.range.send_replace((first, next));
         Ok(())
     }
 
     /// Returns the position of a transaction's receipt, if its block is indexed.
-    pub(crate) fn place(&self, id: &TransactionId) -> Option<ReceiptPosition> {
+    pub(crate) fn position(&self, id: &TransactionId) -> Option<ReceiptPosition> {
         let bytes = self.store.get(&transaction_key(id)).ok()??;
         decode(&bytes).ok()
     }
 
     /// Returns up to `max` positions of a subject's transactions, from position `from` to block `up_to`, and
     /// the position at which the next page starts.
-    pub(crate) fn places(
+    pub(crate) fn positions(
         &self,
         subject: &Subject,
-        (from, up_to): (PlaceView, u64),
+        from: PlaceView,
+        up_to: u64,
         max: usize,
     ) -> Result<(Vec<PlaceView>, PlaceView), StateError> {
         let up_to = up_to.min(self.next().saturating_sub(1));
@@ -429,11 +430,11 @@ impl Index {
             }),
         };
 
-        let after = before.map(|place| place_key(subject, place));
+        let after = before.map(|place| position_key(subject, place));
         let found = self
             .store
             .scan(&prefix, after.as_deref(), max)
-            .map_err(|e| failed(&e))?;
+            .map_err(|e| index_error(&e))?;
 
         // Check after the scan, because blocks may have been dropped during it.
         let first = self.first();
@@ -444,9 +445,9 @@ impl Index {
         }
 
         let is_full = found.len() == max;
-        let places = found.iter().filter_map(|(key, _)| place_of(key));
+        let places = found.iter().filter_map(|(key, _)| position_from_key(key));
         let places: Vec<PlaceView> = places.take_while(|place| place.height <= up_to).collect();
-        let behind = PlaceView {
+        let past_end = PlaceView {
             height: up_to + 1,
             index: 0,
         }
@@ -456,7 +457,7 @@ impl Index {
                 index: last.index.saturating_add(1),
                 ..*last
             },
-            _ => behind,
+            _ => past_end,
         };
         Ok((places, next))
     }
@@ -472,7 +473,7 @@ impl Index {
         let found = self
             .store
             .scan(&recipients_key(asset, &[]), after.as_deref(), max)
-            .map_err(|e| failed(&e))?;
+            .map_err(|e| index_error(&e))?;
         Ok(found
             .iter()
             .filter_map(|(key, _)| Some(AccountId(*key.last_chunk()?)))
@@ -494,12 +495,12 @@ impl Index {
             if page.len() == 0 {
                 match self.store.scan(&prefix, Some(&after), STEP) {
                     Ok(found) => page = found.into_iter(),
-                    Err(error) => return Some(Err(failed(&error))),
+                    Err(error) => return Some(Err(index_error(&error))),
                 }
             }
 
             let (key, value) = page.next()?;
-            let inverted = place_of(&key)?;
+            let inverted = position_from_key(&key)?;
             after = key;
             let rank = PlaceView {
                 height: !inverted.height,
@@ -508,7 +509,7 @@ impl Index {
             Some(
                 decode(&value)
                     .map(|deltas| (rank, deltas))
-                    .map_err(|error| failed(&error)),
+                    .map_err(|error| index_error(&error)),
             )
         });
 
@@ -522,7 +523,7 @@ impl Index {
 
     /// Returns a receiver that wakes when the indexed range changes.
     pub(crate) fn changes(&self) -> watch::Receiver<(u64, u64)> {
-        self.blocks.subscribe()
+        self.range.subscribe()
     }
 
     /// Flushes the index, so that the next start has fewer blocks to index.
@@ -594,7 +595,7 @@ mod tests {
     }
 
     #[test]
-    fn format_2_index_is_migrated_and_finds_an_account_by_its_prefix() {
+    fn format_2_index_migrates_to_account_prefixes() {
         let directory = tempfile::tempdir().unwrap();
         let id = [5; 32];
         let mut alias = [5; 32];
@@ -622,7 +623,7 @@ mod tests {
 
         let index = Index::open(directory.path(), 100).unwrap();
         let (places, _) = index
-            .places(&Subject::Account(Hex(id)), (PlaceView::default(), 9), 10)
+            .positions(&Subject::Account(Hex(id)), PlaceView::default(), 9, 10)
             .unwrap();
         assert_eq!(
             places.iter().map(|place| place.height).collect::<Vec<_>>(),
@@ -652,7 +653,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_blocks_are_found_by_id_account_and_topic() {
+    fn recent_blocks_are_indexed_by_id_and_subject() {
         let directory = tempfile::tempdir().unwrap();
         let chain = ChainId(Digest([7; 32]));
         let keys: Vec<KeyFile> = (0..3).map(|_| KeyFile::generate().unwrap()).collect();
@@ -665,9 +666,9 @@ mod tests {
             .collect();
 
         let catch_up = |index: &Index, to: u64| {
-            while index.blocks.borrow().1 <= to {
+            while index.range.borrow().1 <= to {
                 let leaving = index
-                    .leaving(to)
+                    .expiring_blocks(to)
                     .map(|height| blocks.read(Sequence(height)).unwrap().unwrap());
                 index
                     .advance(&blocks, to, &leaving.collect::<Vec<_>>())
@@ -682,7 +683,7 @@ mod tests {
                 index: 0,
             };
             while next.height <= 290 {
-                let (places, after) = index.places(subject, (next, 290), 7).unwrap();
+                let (places, after) = index.positions(subject, next, 290, 7).unwrap();
                 assert!(after > next, "it goes on");
                 found.extend(places.iter().map(|place| place.height));
                 next = after;
@@ -704,32 +705,32 @@ mod tests {
             assert_eq!(heights(&index, &account, 201), mine);
             assert!(
                 index
-                    .places(&account, (PlaceView::default(), 290), 7)
+                    .positions(&account, PlaceView::default(), 290, 7)
                     .is_err(),
                 "the first are gone"
             );
 
             assert_eq!(
                 index
-                    .place(&all[250].receipts[0].id)
+                    .position(&all[250].receipts[0].id)
                     .map(|place| place.height),
                 Some(251)
             );
-            assert_eq!(index.place(&all[150].receipts[0].id), None);
+            assert_eq!(index.position(&all[150].receipts[0].id), None);
 
             // Each block has an id, an account, a feed and a topic entry. Two more keys hold the ranges.
             assert_eq!(
                 index.store.scan(&[], None, usize::MAX).unwrap().len(),
                 4 * 100 + 2
             );
-            assert!(index.lacking(300).is_empty());
+            assert!(index.missing_blocks(300).is_empty());
 
             // An index without recipients is filled again, and stays readable meanwhile.
             index.recipients_from.store(301, Relaxed);
             index
                 .prepend(291..301, all[290..].iter().cloned().map(Ok))
                 .unwrap();
-            assert_eq!((index.lacking(300), index.first()), (201..291, 201));
+            assert_eq!((index.missing_blocks(300), index.first()), (201..291, 201));
         }
 
         // Simulate a snapshot restore while the index lags: the log starts far beyond the height that the
@@ -739,7 +740,7 @@ mod tests {
         catch_up(&index, 50);
         blocks.prune(Sequence(250)).unwrap();
         index.advance(&blocks, 60, &[]).unwrap();
-        assert!(index.leaving(60).is_empty());
+        assert!(index.expiring_blocks(60).is_empty());
 
         catch_up(&index, 300);
         assert_eq!(
@@ -752,15 +753,13 @@ mod tests {
         index.advance(&blocks, 1000, &[]).unwrap_err();
         assert!(
             index
-                .places(
+                .positions(
                     &account,
-                    (
-                        PlaceView {
-                            height: 260,
-                            index: 0
-                        },
-                        290
-                    ),
+                    PlaceView {
+                        height: 260,
+                        index: 0
+                    },
+                    290,
                     7
                 )
                 .is_err()

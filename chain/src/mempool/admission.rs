@@ -8,16 +8,16 @@ use wmall_ledger::{
 };
 
 use super::Mempool;
-use super::pool::{Refused, Source};
+use super::pool::{PoolRejection, Source};
 use super::reservations::claims;
-use super::tracker::Dropped;
+use super::tracker::DropReason;
 use crate::index::ReceiptPosition;
-use crate::signatures::{Identified, check_each};
+use crate::signatures::{TransactionWithId, check_each};
 use crate::storage::view::NextRules;
 
 /// Free disk space in bytes below which transactions are rejected. It covers the next segment of each log, so
 /// that the validator can keep voting and storing blocks for a while.
-pub(crate) const RESERVED: u64 = 384 << 20;
+pub(crate) const RESERVED_DISK_BYTES: u64 = 384 << 20;
 /// Minimum remaining validity of a transaction that pays a fee, in milliseconds. A transaction that expires
 /// on its way into a block is stored without paying.
 const MIN_VALID_MS: u64 = 5_000;
@@ -35,7 +35,7 @@ fn refused(id: Option<Hex>, code: RefusalCode, why: impl ToString) -> Submitted 
     }
 }
 
-fn taken(id: Hex) -> Submitted {
+fn accepted(id: Hex) -> Submitted {
     Submitted {
         id: Some(id),
         refused: None,
@@ -49,7 +49,8 @@ impl Mempool {
     /// validator that cannot write those has to stop.
     pub(crate) fn has_disk_space(&self) -> bool {
         // If free space cannot be queried, the disk counts as full.
-        wmall_runtime::volume::free_bytes(&self.ledger.directory).is_ok_and(|free| free >= RESERVED)
+        wmall_runtime::volume::free_bytes(&self.ledger.directory)
+            .is_ok_and(|free| free >= RESERVED_DISK_BYTES)
     }
 
     /// Validates transactions, admits those that can execute, and returns a result for each. This is slow
@@ -87,15 +88,15 @@ impl Mempool {
         let checked = check_each(&self.ledger.chain, transactions).into_iter();
         checked
             .zip(sources)
-            .map(|(checked, source)| self.take(checked, source, &parameters.fees))
+            .map(|(checked, source)| self.admit(checked, source, &parameters.fees))
             .collect()
     }
 
     /// Admits one transaction, given the result of its stateless checks. Resubmitting a known
     /// transaction succeeds, unless another transaction has used its nonce.
-    fn take(
+    fn admit(
         &self,
-        checked: Result<Identified, Rejected>,
+        checked: Result<TransactionWithId, Rejected>,
         source: &Source,
         fees: &FeeRule,
     ) -> Submitted {
@@ -108,7 +109,7 @@ impl Mempool {
         // A known transaction is a retry by a client that missed the response.
         match self.find(&id) {
             None => {}
-            Some((_, Some(_))) => return taken(id.into()),
+            Some((_, Some(_))) => return accepted(id.into()),
             Some(_)
                 if self.is_replaced(
                     &(transaction.unsigned.sender, transaction.unsigned.lane),
@@ -116,7 +117,7 @@ impl Mempool {
                     &id,
                 ) == Ok(true) =>
             {
-                self.tracker().drop_pending(&id, Dropped::Replaced)
+                self.tracker().drop_pending(&id, DropReason::Replaced)
             }
             Some(_) => {
                 if !self.consensus.has_seat() && !self.pool().has(&lane, transaction.unsigned.nonce)
@@ -126,19 +127,19 @@ impl Mempool {
                     self.pool().put_back(transaction);
                     self.ready.notify_one();
                 }
-                return taken(id.into());
+                return accepted(id.into());
             }
         }
 
-        let answer = self.take_new(transaction, id, source, fees);
+        let answer = self.admit_new(transaction, id, source, fees);
         // This same transaction may have used the nonce or the funds, in a block that is being
         // written or that became durable after the lookup.
         let may_be_used = matches!(
             answer.code,
             Some(RefusalCode::NonceUsed | RefusalCode::CannotPay)
         );
-        if may_be_used && self.tracker().is_used(&id) {
-            taken(id.into())
+        if may_be_used && self.tracker().is_executed(&id) {
+            accepted(id.into())
         } else {
             answer
         }
@@ -152,35 +153,35 @@ impl Mempool {
         id: &TransactionId,
     ) -> Result<bool, StateError> {
         // The tracker learns of a block before the state does, so it is checked second.
-        Ok(self.ledger.next_nonce(lane)? > nonce && !self.tracker().is_used(id))
+        Ok(self.ledger.next_nonce(lane)? > nonce && !self.tracker().is_executed(id))
     }
 
     /// Checks a transaction that is not in a durable block against the state, and adds it to the pool.
-    fn take_new(
+    fn admit_new(
         &self,
         transaction: Transaction,
         id: TransactionId,
         source: &Source,
         fees: &FeeRule,
     ) -> Submitted {
-        let shown = Some(Hex::from(id));
+        let hex_id = Some(Hex::from(id));
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
 
         let now = self.ledger.state().head().time;
-        let end = transaction.unsigned.valid_until_ms;
+        let valid_until_ms = transaction.unsigned.valid_until_ms;
         let next_block = now.0.max(self.clock.now().0);
-        if end < now.0 || end > next_block + MAX_VALID_MS {
+        if valid_until_ms < now.0 || valid_until_ms > next_block + MAX_VALID_MS {
             let why = format!(
                 "the transaction must expire within a day after the chain's time, but its expiry is {} s \
                  from that time; check the clocks and `wmall health`",
-                (i128::from(end) - i128::from(next_block)) / 1000
+                (i128::from(valid_until_ms) - i128::from(next_block)) / 1000
             );
-            return refused(shown, RefusalCode::NotValidNow, why);
+            return refused(hex_id, RefusalCode::NotValidNow, why);
         }
 
         let next = match self.ledger.next_nonce(&lane) {
             Ok(next) => next,
-            Err(why) => return refused(shown, RefusalCode::Unavailable, why),
+            Err(why) => return refused(hex_id, RefusalCode::Unavailable, why),
         };
         let checked = self.ledger.state().with_next_rules(|state| {
             if let Err(why) =
@@ -198,13 +199,13 @@ impl Mempool {
         });
         let claims = match checked {
             Ok(Ok(claims)) => claims,
-            Ok(Err((code, why))) => return refused(shown, code, why),
-            Err(why) => return refused(shown, RefusalCode::Unavailable, why),
+            Ok(Err((code, why))) => return refused(hex_id, code, why),
+            Err(why) => return refused(hex_id, RefusalCode::Unavailable, why),
         };
 
-        if !claims.is_empty() && end < next_block + MIN_VALID_MS {
+        if !claims.is_empty() && valid_until_ms < next_block + MIN_VALID_MS {
             let why = "a transaction that pays a fee must remain valid for at least 5 s";
-            return refused(shown, RefusalCode::NotValidNow, why);
+            return refused(hex_id, RefusalCode::NotValidNow, why);
         }
 
         // Track the transaction before adding it to the pool, where it could be evicted
@@ -213,12 +214,12 @@ impl Mempool {
         match admitted {
             Ok(true) => {}
             // A concurrent call has admitted the same transaction.
-            Ok(false) => return taken(id.into()),
+            Ok(false) => return accepted(id.into()),
             // The reserved funds may be released, so this rejection is not final.
             Err(why) => {
                 return Submitted {
                     retry_after_ms: Some(RETRY_AFTER_MS),
-                    ..refused(shown, RefusalCode::CannotPay, why)
+                    ..refused(hex_id, RefusalCode::CannotPay, why)
                 };
             }
         }
@@ -226,22 +227,22 @@ impl Mempool {
         let added = self.pool().add(transaction, next, source);
         match added {
             // Clients may submit the evicted transactions again.
-            Ok(gone) => gone
+            Ok(evicted) => evicted
                 .iter()
-                .for_each(|gone| self.tracker().drop_pending(gone, Dropped::Evicted)),
+                .for_each(|id| self.tracker().drop_pending(id, DropReason::Evicted)),
             Err(why) => {
                 self.tracker().forget(&id);
                 let code = match why {
-                    Refused::Full | Refused::TooMany => RefusalCode::PoolFull,
-                    Refused::Used { .. } => RefusalCode::NonceUsed,
-                    Refused::TooFarAhead { .. } => RefusalCode::NonceTooHigh,
+                    PoolRejection::Full | PoolRejection::TooMany => RefusalCode::PoolFull,
+                    PoolRejection::Used { .. } => RefusalCode::NonceUsed,
+                    PoolRejection::TooFarAhead { .. } => RefusalCode::NonceTooHigh,
                 };
-                return refused(shown, code, why);
+                return refused(hex_id, code, why);
             }
         }
 
         self.ready.notify_one();
-        taken(id.into())
+        accepted(id.into())
     }
 
     /// Returns a transaction's status and, if it is in a block, its position. Returns `None` if it is
@@ -252,9 +253,9 @@ impl Mempool {
     ) -> Option<(TransactionView, Option<ReceiptPosition>)> {
         let (place, own) = {
             let tracker = self.tracker();
-            (tracker.place(id), tracker.own(id))
+            (tracker.position(id), tracker.pending_stage(id))
         };
-        let place = place.or_else(|| self.index.as_ref()?.place(id));
+        let place = place.or_else(|| self.index.as_ref()?.position(id));
         let stage = match place {
             Some(place) if place.height <= self.ledger.heights().stable => Stage::Final,
             Some(_) => Stage::Ordered,
@@ -294,7 +295,7 @@ mod tests {
         for _ in 0..2 {
             assert_eq!(
                 mempool
-                    .take_new(transaction.clone(), id, &Source::default(), &FeeRule::FREE)
+                    .admit_new(transaction.clone(), id, &Source::default(), &FeeRule::FREE)
                     .refused,
                 None
             );

@@ -26,7 +26,7 @@ pub(crate) struct SkippedTransaction {
 
 impl SkippedTransaction {
     /// Whether the transaction was skipped for a missing earlier nonce or a full block, so that it can execute later.
-    pub(crate) fn is_early(&self) -> bool {
+    pub(crate) fn can_execute_later(&self) -> bool {
         matches!(self.why, Skipped::Gap { .. } | Skipped::BlockFull)
     }
 }
@@ -34,7 +34,7 @@ impl SkippedTransaction {
 impl Mempool {
     /// Records the transactions of a block. Call it before the state shows their nonces as used.
     pub(crate) fn begin_block(&self, height: Sequence, receipts: &[Receipt]) {
-        self.tracker().begin(
+        self.tracker().begin_block(
             height.0,
             receipts.iter().map(|receipt| receipt.id).collect(),
         );
@@ -42,7 +42,8 @@ impl Mempool {
 
     /// Records the receipts of a block that is durable.
     pub(crate) fn record_block(&self, height: Sequence, time: Time, receipts: &[Receipt]) {
-        self.tracker().add((height.0, time), receipts);
+        self.tracker()
+            .record_durable_block(height.0, time, receipts);
     }
 
     /// Records that a snapshot has replaced the state, so that the receipts of some blocks are unknown.
@@ -63,19 +64,19 @@ impl Mempool {
         self.record_dropped(own, &skipped);
 
         // Only the validator that admitted a transaction retries it.
-        let again: Vec<SkippedTransaction> = skipped
+        let own_skipped: Vec<SkippedTransaction> = skipped
             .into_iter()
-            .filter(|passed| passed.origin == *own)
+            .filter(|entry| entry.origin == *own)
             .collect();
         // Read errors are ignored here: an unreadable state stops the executor.
-        let free = |passed: &SkippedTransaction| {
-            let unsigned = &passed.transaction.unsigned;
+        let free = |entry: &SkippedTransaction| {
+            let unsigned = &entry.transaction.unsigned;
             let lane = (unsigned.sender, unsigned.lane);
             let next = self.ledger.next_nonce(&lane).ok();
             next.filter(|next| *next <= unsigned.nonce)
                 .map(|next| (lane, unsigned.nonce, next))
         };
-        let free: Vec<(Lane, u64, u64)> = again.iter().filter_map(free).collect();
+        let free: Vec<(Lane, u64, u64)> = own_skipped.iter().filter_map(free).collect();
 
         let mut pool = self.pool();
         pool.resume_proofs();
@@ -84,8 +85,9 @@ impl Mempool {
             .for_each(|(lane, next)| pool.advance(lane, *next));
         free.iter()
             .for_each(|(lane, nonce, next)| pool.rewind_lane(lane, *nonce, *next));
-        for SkippedTransaction { transaction, .. } in
-            again.into_iter().filter(|passed| passed.is_early())
+        for SkippedTransaction { transaction, .. } in own_skipped
+            .into_iter()
+            .filter(|entry| entry.can_execute_later())
         {
             if transaction.unsigned.valid_until_ms > time.0 {
                 pool.put_back(transaction);
@@ -107,7 +109,7 @@ impl Mempool {
 
     /// Tells the tracker which transactions a block has skipped permanently.
     fn record_dropped(&self, own: &PublicKey, skipped: &[SkippedTransaction]) {
-        for passed in skipped.iter().filter(|passed| !passed.is_early()) {
+        for passed in skipped.iter().filter(|passed| !passed.can_execute_later()) {
             if passed.origin == *own {
                 self.tracker().drop_pending(&passed.id, passed.why.into());
             }
@@ -136,7 +138,7 @@ impl Mempool {
         let waiting: BTreeSet<AccountId> = senders
             .filter(|sender| pool.lane_heads(*sender).next().is_some())
             .collect();
-        let firsts: Vec<Transaction> = waiting
+        let heads: Vec<Transaction> = waiting
             .into_iter()
             .flat_map(|sender| pool.lane_heads(sender))
             .cloned()
@@ -150,10 +152,11 @@ impl Mempool {
                 .ok()??;
             Some((waiting.unsigned, why))
         };
-        let void: Vec<(Unsigned, Skipped)> = firsts.into_iter().filter_map(skipped).collect();
+        let unexecutable: Vec<(Unsigned, Skipped)> =
+            heads.into_iter().filter_map(skipped).collect();
         drop(state);
 
-        for (unsigned, why) in void {
+        for (unsigned, why) in unexecutable {
             self.pool()
                 .remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);
             self.tracker().drop_pending(&unsigned.id(), why.into());

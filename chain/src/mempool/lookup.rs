@@ -4,7 +4,7 @@ use wmall_chain_api::{LookupView, Stage, TransactionState};
 use wmall_ledger::{StateError, TransactionId};
 
 use super::Mempool;
-use super::tracker::Dropped;
+use super::tracker::DropReason;
 
 fn view(state: TransactionState, valid_until_ms: Option<u64>) -> LookupView {
     LookupView {
@@ -21,7 +21,7 @@ impl Mempool {
         if let Some((lane, nonce, _)) = pending
             && self.is_replaced(&lane, nonce, id)?
         {
-            self.tracker().drop_pending(id, Dropped::Replaced);
+            self.tracker().drop_pending(id, DropReason::Replaced);
         }
 
         // Read the pending state before the position, so that a transaction that enters a block
@@ -31,7 +31,7 @@ impl Mempool {
             (
                 tracker.pending(id),
                 tracker.dropped(id),
-                tracker.is_used(id),
+                tracker.is_executed(id),
             )
         };
         match self.find(id).map(|(found, _)| found.stage) {
@@ -47,7 +47,7 @@ impl Mempool {
         }
 
         Ok(match dropped {
-            Some((Dropped::Expired, until)) => view(TransactionState::Expired, Some(until)),
+            Some((DropReason::Expired, until)) => view(TransactionState::Expired, Some(until)),
             Some((why, until)) => LookupView {
                 reason: Some(why.to_string()),
                 ..view(TransactionState::Dropped, Some(until))
@@ -67,7 +67,7 @@ impl Mempool {
         let is_nonce_used =
             self.ledger.next_nonce(&(unsigned.sender, unsigned.lane))? > unsigned.nonce;
         let state = match is_nonce_used {
-            true if self.tracker().is_used(id) => TransactionState::Pending,
+            true if self.tracker().is_executed(id) => TransactionState::Pending,
             // The transaction itself may have used the nonce, in a block that is no longer tracked.
             true => TransactionState::Unknown,
             false if unsigned.valid_until_ms < time.0 => TransactionState::Expired,

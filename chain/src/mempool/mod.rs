@@ -20,14 +20,14 @@ use wmall_rbft::Time;
 
 use crate::clock::Clock;
 use crate::index::Index;
-use crate::signatures::Identified;
+use crate::signatures::TransactionWithId;
 use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
 use pool::Pool;
 use tracker::Tracker;
 
-pub(crate) use self::admission::RESERVED;
+pub(crate) use self::admission::RESERVED_DISK_BYTES;
 pub(crate) use self::blocks::SkippedTransaction;
 pub(crate) use self::pool::Source;
 
@@ -85,7 +85,7 @@ impl Mempool {
 
     /// Returns the number of waiting transactions and the capacity.
     pub(crate) fn usage(&self) -> (u64, u64) {
-        self.pool().room()
+        self.pool().usage()
     }
 
     /// Whether any waiting transaction is ready for a batch. Those after a missing nonce are not ready.
@@ -128,7 +128,7 @@ impl Mempool {
     }
 
     /// Records that transactions were relayed to another validator.
-    pub(crate) fn hand_over(&self, transactions: &[Transaction]) {
+    pub(crate) fn record_relayed(&self, transactions: &[Transaction]) {
         let mut pool = self.pool();
         for Transaction { unsigned, .. } in transactions {
             pool.hand_over(&(unsigned.sender, unsigned.lane), unsigned.nonce);
@@ -148,7 +148,7 @@ impl Mempool {
     }
 
     /// Records that a batch with these admitted transactions is durable.
-    pub(crate) fn record_stored(&self, transactions: &[Identified]) {
+    pub(crate) fn record_stored(&self, transactions: &[TransactionWithId]) {
         let mut tracker = self.tracker();
         transactions
             .iter()
@@ -165,6 +165,6 @@ impl Mempool {
         }
         expired
             .iter()
-            .for_each(|id| self.tracker().drop_void(id, now));
+            .for_each(|id| self.tracker().drop_expired_or_replaced(id, now));
     }
 }

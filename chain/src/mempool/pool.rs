@@ -40,7 +40,7 @@ fn weight_of(body: &wmall_ledger::Body) -> u32 {
 
 /// Why the pool rejected a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refused {
+pub(crate) enum PoolRejection {
     /// The pool has reached its count or size limit.
     #[error("the mempool is full")]
     Full,
@@ -75,7 +75,7 @@ struct Entry {
 
 /// The waiting transactions and the nonce counters of one lane.
 #[derive(Debug, Default)]
-struct Waiting {
+struct LaneQueue {
     /// Waiting transactions by nonce.
     transactions: BTreeMap<u64, Entry>,
     /// Nonce of the next transaction to take for a batch.
@@ -84,9 +84,9 @@ struct Waiting {
     executed: u64,
     /// Nonces that were taken for a batch and whose outcome is unknown. Blocks may include the batches out of
     /// order.
-    under_way: BTreeSet<u64>,
+    in_flight: BTreeSet<u64>,
     /// Latest expiry time of the transactions that were taken for a batch, in Unix milliseconds.
-    left_until: u64,
+    in_flight_until_ms: u64,
     /// Whether the lane is in the pool's `queue`.
     queued: bool,
 }
@@ -94,19 +94,19 @@ struct Waiting {
 /// The transactions that wait for a batch, grouped by nonce lane.
 #[derive(Debug)]
 pub(crate) struct Pool {
-    max: usize,
+    capacity: usize,
     count: usize,
     bytes: usize,
     /// Number and total bytes of the waiting transactions from each source.
     sources: BTreeMap<Source, (usize, usize)>,
-    lanes: BTreeMap<Lane, Waiting>,
+    lanes: BTreeMap<Lane, LaneQueue>,
     /// Lanes that have a transaction ready for a batch. Each lane appears at most once.
     queue: VecDeque<Lane>,
     /// Lanes with a nonce gap: later transactions wait for one that is neither in the pool nor in flight.
     gapped: BTreeSet<Lane>,
     /// Transactions that were removed because they expired or their nonce was used. The next [`Self::expire`]
     /// returns them.
-    over: Vec<TransactionId>,
+    discarded: Vec<TransactionId>,
     /// Weight of the proofs that were taken since the last block.
     proof_weight: u32,
     /// Lanes whose next transaction has proof weight and must wait for the next block. They count
@@ -123,22 +123,22 @@ impl Pool {
         let gapped = BTreeSet::new();
         let deferred = Vec::new();
         Self {
-            max,
+            capacity: max,
             count: 0,
             bytes: 0,
             sources,
             lanes,
             queue,
             gapped,
-            over: Vec::new(),
+            discarded: Vec::new(),
             proof_weight: 0,
             deferred,
         }
     }
 
     /// Returns the number of waiting transactions and the capacity.
-    pub(crate) fn room(&self) -> (u64, u64) {
-        (self.count as u64, self.max as u64)
+    pub(crate) fn usage(&self) -> (u64, u64) {
+        (self.count as u64, self.capacity as u64)
     }
 
     /// Returns the number of waiting transactions.
@@ -148,7 +148,7 @@ impl Pool {
 
     /// Inserts an entry into its lane and updates the totals. Replaces any entry with the same
     /// nonce.
-    fn enter(&mut self, lane: Lane, entry: Entry) {
+    fn insert_entry(&mut self, lane: Lane, entry: Entry) {
         self.count += 1;
         self.bytes += entry.bytes;
         let (count, bytes) = self.sources.entry(entry.source.clone()).or_default();
@@ -157,13 +157,15 @@ impl Pool {
 
         let nonce = entry.transaction.unsigned.nonce;
         let waiting = self.lanes.entry(lane).or_default();
-        waiting.under_way.remove(&nonce);
+        waiting.in_flight.remove(&nonce);
         let before = waiting.transactions.insert(nonce, entry);
-        before.iter().for_each(|before| self.left(before));
+        before
+            .iter()
+            .for_each(|before| self.subtract_from_totals(before));
     }
 
     /// Updates the totals after an entry was removed from its lane.
-    fn left(&mut self, entry: &Entry) {
+    fn subtract_from_totals(&mut self, entry: &Entry) {
         self.count -= 1;
         self.bytes -= entry.bytes;
         if let Some((count, bytes)) = self.sources.get_mut(&entry.source) {
@@ -182,7 +184,7 @@ impl Pool {
         transaction: Transaction,
         next: u64,
         source: &Source,
-    ) -> Result<Vec<TransactionId>, Refused> {
+    ) -> Result<Vec<TransactionId>, PoolRejection> {
         let unsigned = &transaction.unsigned;
         let lane = (unsigned.sender, unsigned.lane);
         let nonce = unsigned.nonce;
@@ -190,43 +192,44 @@ impl Pool {
 
         let (count, held) = self.sources.get(source).copied().unwrap_or_default();
         if source.0.is_some()
-            && (count >= self.max.div_ceil(2) || held + bytes > MAX_POOL_BYTES / 2)
+            && (count >= self.capacity.div_ceil(2) || held + bytes > MAX_POOL_BYTES / 2)
         {
-            return Err(Refused::TooMany);
+            return Err(PoolRejection::TooMany);
         }
         if nonce >= next.saturating_add(MAX_NONCES_AHEAD) {
-            return Err(Refused::TooFarAhead { nonce, next });
+            return Err(PoolRejection::TooFarAhead { nonce, next });
         }
 
         let known = self.lanes.get(&lane);
         let first = known.map_or(next, |l| l.next.max(next));
         let is_taken = known.is_some_and(|l| nonce < l.next || l.transactions.contains_key(&nonce));
         if nonce < next || is_taken {
-            return Err(Refused::Used { nonce, next: first });
+            return Err(PoolRejection::Used { nonce, next: first });
         }
 
-        let can_go = (first..nonce).all(|n| known.is_some_and(|l| l.transactions.contains_key(&n)));
+        let is_ready =
+            (first..nonce).all(|n| known.is_some_and(|l| l.transactions.contains_key(&n)));
         let mut dropped = Vec::new();
-        while self.count >= self.max || self.bytes + bytes > MAX_POOL_BYTES {
+        while self.count >= self.capacity || self.bytes + bytes > MAX_POOL_BYTES {
             // Without eviction, a few clients could fill the pool for a day with transactions that cannot
             // execute.
-            if let Some(gone) = can_go.then(|| self.drop_gapped()).flatten() {
+            if let Some(gone) = is_ready.then(|| self.evict_from_gapped_lane()).flatten() {
                 dropped.push(gone);
                 continue;
             }
 
             // There is still no space, so undo the evictions.
             for (lane, entry) in dropped {
-                self.enter(lane, entry);
+                self.insert_entry(lane, entry);
                 self.enqueue(lane);
             }
-            return Err(Refused::Full);
+            return Err(PoolRejection::Full);
         }
 
         let waiting = self.lanes.entry(lane).or_default();
         waiting.next = waiting.next.max(next);
         waiting.executed = waiting.executed.max(next);
-        self.enter(
+        self.insert_entry(
             lane,
             Entry {
                 transaction,
@@ -245,7 +248,7 @@ impl Pool {
     /// Adds a system transaction of this validator, even if the pool is full. Does nothing if a transaction
     /// with the same nonce is already pending.
     pub(crate) fn add_duty(&mut self, transaction: Transaction, next: u64) {
-        if self.add(transaction.clone(), next, &Source::default()) == Err(Refused::Full) {
+        if self.add(transaction.clone(), next, &Source::default()) == Err(PoolRejection::Full) {
             self.put_back(transaction);
         }
     }
@@ -265,16 +268,16 @@ impl Pool {
             .get_mut(lane)
             .and_then(|waiting| waiting.transactions.remove(&nonce))
         {
-            self.left(&entry);
+            self.subtract_from_totals(&entry);
             self.enqueue(*lane);
         }
     }
 
     /// Evicts the last transaction of a lane that has a nonce gap, if there is such a lane.
-    fn drop_gapped(&mut self) -> Option<(Lane, Entry)> {
+    fn evict_from_gapped_lane(&mut self) -> Option<(Lane, Entry)> {
         let lane = *self.gapped.first()?;
         let (_, entry) = self.lanes.get_mut(&lane)?.transactions.pop_last()?;
-        self.left(&entry);
+        self.subtract_from_totals(&entry);
         self.enqueue(lane);
         Some((lane, entry))
     }
@@ -293,7 +296,7 @@ impl Pool {
             self.queue.push_back(lane);
         } else if !is_ready
             && !waiting.transactions.is_empty()
-            && !waiting.under_way.contains(&waiting.next)
+            && !waiting.in_flight.contains(&waiting.next)
         {
             self.gapped.insert(lane);
         }
@@ -311,17 +314,17 @@ impl Pool {
         }
 
         // If the lane was removed in the meantime, it restarts at this nonce.
-        let new = || Waiting {
+        let new = || LaneQueue {
             next: nonce,
             executed: nonce,
-            ..Waiting::default()
+            ..LaneQueue::default()
         };
         let waiting = self.lanes.entry(lane).or_insert_with(new);
         waiting.next = waiting.next.min(nonce);
         waiting.executed = waiting.executed.min(nonce);
 
         let bytes = encode(&transaction).len();
-        self.enter(
+        self.insert_entry(
             lane,
             Entry {
                 transaction,
@@ -336,7 +339,7 @@ impl Pool {
     /// `nonce`.
     pub(crate) fn rewind_lane(&mut self, lane: &Lane, nonce: u64, next: u64) {
         let waiting = self.lanes.entry(*lane).or_default();
-        waiting.under_way.remove(&nonce);
+        waiting.in_flight.remove(&nonce);
         waiting.next = next;
         waiting.executed = next;
         self.enqueue(*lane);
@@ -348,7 +351,7 @@ impl Pool {
         if self
             .lanes
             .get_mut(lane)
-            .is_some_and(|waiting| waiting.under_way.remove(&nonce))
+            .is_some_and(|waiting| waiting.in_flight.remove(&nonce))
         {
             self.enqueue(*lane);
         }
@@ -368,23 +371,25 @@ impl Pool {
         };
 
         let later = waiting.transactions.split_off(&next);
-        let void = std::mem::replace(&mut waiting.transactions, later);
+        let stale = std::mem::replace(&mut waiting.transactions, later);
         waiting.next = waiting.next.max(next);
         waiting.executed = waiting.executed.max(next);
-        waiting.under_way.retain(|nonce| *nonce >= next);
+        waiting.in_flight.retain(|nonce| *nonce >= next);
 
         if waiting.transactions.is_empty() && !waiting.queued {
             // Let the sender replace transactions that are in flight: another validator may have lost them.
             waiting.next = waiting.executed;
-            if waiting.under_way.is_empty() {
+            if waiting.in_flight.is_empty() {
                 self.lanes.remove(lane);
             }
         }
 
         self.enqueue(*lane);
-        void.values().for_each(|entry| self.left(entry));
-        self.over
-            .extend(void.values().map(|entry| entry.transaction.unsigned.id()));
+        stale
+            .values()
+            .for_each(|entry| self.subtract_from_totals(entry));
+        self.discarded
+            .extend(stale.values().map(|entry| entry.transaction.unsigned.id()));
     }
 
     /// Returns all lanes that the pool tracks.
@@ -408,10 +413,11 @@ impl Pool {
             };
             waiting.queued = false;
 
-            let mut gone = Vec::new();
+            let mut removed = Vec::new();
             while let Some(entry) = waiting.transactions.remove(&waiting.next) {
                 // Always take the first transaction, even if it exceeds the limit by itself.
-                if bytes + entry.bytes + 8 > max_bytes && !(taken.is_empty() && gone.is_empty()) {
+                if bytes + entry.bytes + 8 > max_bytes && !(taken.is_empty() && removed.is_empty())
+                {
                     waiting.transactions.insert(waiting.next, entry);
                     waiting.queued = true;
                     self.queue.push_front(lane);
@@ -423,7 +429,7 @@ impl Pool {
                 if weight > 0 && self.proof_weight >= PROOF_WEIGHT_PER_BLOCK {
                     waiting.transactions.insert(waiting.next, entry);
                     waiting.queued = true;
-                    if gone.is_empty() {
+                    if removed.is_empty() {
                         &mut self.deferred
                     } else {
                         &mut served
@@ -433,25 +439,25 @@ impl Pool {
                 }
 
                 let end = entry.transaction.unsigned.valid_until_ms;
-                let is_over = end < now.0;
-                if !is_over {
-                    waiting.under_way.insert(waiting.next);
+                let is_expired = end < now.0;
+                if !is_expired {
+                    waiting.in_flight.insert(waiting.next);
                     waiting.next += 1;
-                    waiting.left_until = waiting.left_until.max(end);
+                    waiting.in_flight_until_ms = waiting.in_flight_until_ms.max(end);
                     bytes += entry.bytes + 8;
                     self.proof_weight += weight;
                 }
-                gone.push((entry, is_over));
+                removed.push((entry, is_expired));
                 // An expired transaction blocks its lane until the sender submits a new one with that nonce.
-                if is_over {
+                if is_expired {
                     break;
                 }
             }
 
-            for (entry, is_over) in gone {
-                self.left(&entry);
-                match is_over {
-                    true => self.over.push(entry.transaction.unsigned.id()),
+            for (entry, is_expired) in removed {
+                self.subtract_from_totals(&entry);
+                match is_expired {
+                    true => self.discarded.push(entry.transaction.unsigned.id()),
                     false => taken.push(entry.transaction),
                 }
             }
@@ -477,30 +483,34 @@ impl Pool {
         // If the last batch was lost, there may be no next block to resume the deferred lanes.
         self.resume_proofs();
 
-        let mut over = Vec::new();
+        let mut expired = Vec::new();
         self.lanes.retain(|_, waiting| {
-            let is_over =
+            let is_expired =
                 |_: &u64, entry: &mut Entry| entry.transaction.unsigned.valid_until_ms < now.0;
-            over.extend(
+            expired.extend(
                 waiting
                     .transactions
-                    .extract_if(.., is_over)
+                    .extract_if(.., is_expired)
                     .map(|(_, entry)| entry),
             );
-            if waiting.left_until < now.0 {
+            if waiting.in_flight_until_ms < now.0 {
                 waiting.next = waiting.executed;
-                waiting.under_way.clear();
+                waiting.in_flight.clear();
             }
-            waiting.queued || !waiting.transactions.is_empty() || waiting.left_until >= now.0
+            waiting.queued
+                || !waiting.transactions.is_empty()
+                || waiting.in_flight_until_ms >= now.0
         });
-        over.iter().for_each(|entry| self.left(entry));
+        expired
+            .iter()
+            .for_each(|entry| self.subtract_from_totals(entry));
 
         self.gapped.retain(|lane| self.lanes.contains_key(lane));
         let lanes: Vec<Lane> = self.lanes.keys().copied().collect();
         lanes.into_iter().for_each(|lane| self.enqueue(lane));
 
-        let mut gone = std::mem::take(&mut self.over);
-        gone.extend(over.iter().map(|entry| entry.transaction.unsigned.id()));
+        let mut gone = std::mem::take(&mut self.discarded);
+        gone.extend(expired.iter().map(|entry| entry.transaction.unsigned.id()));
         gone
     }
 

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_of_one_account_never_exceed_its_balance_together() {
+    fn combined_claims_cannot_exceed_balance() {
         let mut reservations = Reservations::default();
         assert!(reservations.reserve(&[claim(1, 60)]).is_ok());
         assert!(reservations.reserve(&[claim(2, 10), claim(1, 41)]).is_err());

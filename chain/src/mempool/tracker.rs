@@ -20,7 +20,7 @@ const MAX_DROPPED: usize = 50_000;
 
 /// Why a transaction will not execute unless it is submitted again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Dropped {
+pub(crate) enum DropReason {
     #[error("it expired before it was executed")]
     Expired,
     #[error("another transaction used its nonce")]
@@ -31,7 +31,7 @@ pub(crate) enum Dropped {
     Skipped(Skipped),
 }
 
-impl From<Skipped> for Dropped {
+impl From<Skipped> for DropReason {
     fn from(why: Skipped) -> Self {
         match why {
             Skipped::Expired => Self::Expired,
@@ -43,7 +43,7 @@ impl From<Skipped> for Dropped {
 
 /// A transaction that this validator admitted and that is not in a block yet.
 #[derive(Debug)]
-struct Waiting {
+struct PendingTransaction {
     /// [`Stage::Pending`] or [`Stage::Stored`].
     stage: Stage,
     valid_until_ms: u64,
@@ -60,19 +60,19 @@ struct Waiting {
 /// The status of pending, recently executed and recently dropped transactions.
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
-    own: HashMap<TransactionId, Waiting>,
-    /// The transactions in `own`, by expiry time.
-    ends: BTreeSet<(u64, TransactionId)>,
+    pending: HashMap<TransactionId, PendingTransaction>,
+    /// The transactions in `pending_stage`, by expiry time.
+    by_expiry: BTreeSet<(u64, TransactionId)>,
     reservations: Reservations,
     /// The transactions that have claims, by lane and nonce.
     claimants: BTreeSet<(Lane, u64, TransactionId)>,
     /// The reason and the expiry time of each dropped transaction.
-    dropped: HashMap<TransactionId, (Dropped, u64)>,
+    dropped: HashMap<TransactionId, (DropReason, u64)>,
     /// Keys of `dropped`, oldest first.
     drop_order: VecDeque<TransactionId>,
-    placed: HashMap<TransactionId, ReceiptPosition>,
-    /// Keys of `placed`, oldest first.
-    order: VecDeque<TransactionId>,
+    executed: HashMap<TransactionId, ReceiptPosition>,
+    /// Keys of `executed`, oldest first.
+    execution_order: VecDeque<TransactionId>,
     /// Transactions of the blocks that are executed but not durable yet, with each block's height.
     writing: VecDeque<(u64, Vec<TransactionId>)>,
 }
@@ -80,15 +80,15 @@ pub(crate) struct Tracker {
 impl Tracker {
     /// Records that a transaction is in one of this validator's batches on disk.
     pub(crate) fn record_stored(&mut self, transaction: &Unsigned, id: TransactionId) {
-        if !self.own.contains_key(&id) && !self.is_used(&id) {
-            self.enter(id, transaction, Vec::new());
+        if !self.pending.contains_key(&id) && !self.is_executed(&id) {
+            self.insert_pending(id, transaction, Vec::new());
         }
-        self.own
+        self.pending
             .entry(id)
             .and_modify(|waiting| waiting.stage = Stage::Stored);
     }
 
-    fn enter(&mut self, id: TransactionId, transaction: &Unsigned, claims: Vec<Claim>) {
+    fn insert_pending(&mut self, id: TransactionId, transaction: &Unsigned, claims: Vec<Claim>) {
         let &Unsigned {
             sender,
             lane,
@@ -102,9 +102,9 @@ impl Tracker {
         if !claims.is_empty() {
             self.claimants.insert((lane, nonce, id));
         }
-        self.own.insert(
+        self.pending.insert(
             id,
-            Waiting {
+            PendingTransaction {
                 stage,
                 valid_until_ms,
                 lane,
@@ -114,7 +114,7 @@ impl Tracker {
                 relayed: None,
             },
         );
-        self.ends.insert((valid_until_ms, id));
+        self.by_expiry.insert((valid_until_ms, id));
     }
 
     /// Records a new transaction as pending and reserves its claims. Returns false if it is pending already.
@@ -124,19 +124,19 @@ impl Tracker {
         id: &TransactionId,
         claims: Vec<Claim>,
     ) -> Result<bool, Overdrawn> {
-        if self.own.contains_key(id) {
+        if self.pending.contains_key(id) {
             return Ok(false);
         }
 
         self.reservations.reserve(&claims)?;
         self.dropped.remove(id);
-        self.enter(*id, transaction, claims);
+        self.insert_pending(*id, transaction, claims);
         Ok(true)
     }
 
-    fn remove(&mut self, id: &TransactionId) -> Option<Waiting> {
-        let waiting = self.own.remove(id)?;
-        self.ends.remove(&(waiting.valid_until_ms, *id));
+    fn remove(&mut self, id: &TransactionId) -> Option<PendingTransaction> {
+        let waiting = self.pending.remove(id)?;
+        self.by_expiry.remove(&(waiting.valid_until_ms, *id));
         self.claimants.remove(&(waiting.lane, waiting.nonce, *id));
         self.reservations.release(&waiting.claims);
         Some(waiting)
@@ -144,14 +144,14 @@ impl Tracker {
 
     /// Keeps a pending transaction that was relayed, in case the validator loses it.
     pub(crate) fn record_relayed(&mut self, transaction: &Transaction) {
-        if let Some(waiting) = self.own.get_mut(&transaction.unsigned.id()) {
+        if let Some(waiting) = self.pending.get_mut(&transaction.unsigned.id()) {
             waiting.relayed = Some(Box::new((Instant::now(), transaction.clone())));
         }
     }
 
     /// Returns the transactions that are still pending `delay` after they were relayed.
     pub(crate) fn take_overdue(&mut self, delay: Duration) -> Vec<Transaction> {
-        let overdue = self.own.values_mut().filter_map(|waiting| {
+        let overdue = self.pending.values_mut().filter_map(|waiting| {
             waiting
                 .relayed
                 .take_if(|relayed| relayed.0.elapsed() >= delay)
@@ -165,24 +165,24 @@ impl Tracker {
     }
 
     /// Drops a pending transaction and remembers why.
-    pub(crate) fn drop_pending(&mut self, id: &TransactionId, why: Dropped) {
+    pub(crate) fn drop_pending(&mut self, id: &TransactionId, why: DropReason) {
         if let Some(waiting) = self.remove(id).filter(|waiting| !waiting.has_missed_blocks) {
             self.record_dropped(*id, why, waiting.valid_until_ms);
         }
     }
 
     /// Drops a transaction that left the pool because it expired before `now` or its nonce was used.
-    pub(crate) fn drop_void(&mut self, id: &TransactionId, now: Time) {
+    pub(crate) fn drop_expired_or_replaced(&mut self, id: &TransactionId, now: Time) {
         let has_expired = self
-            .own
+            .pending
             .get(id)
             .is_some_and(|waiting| waiting.valid_until_ms < now.0);
         self.drop_pending(
             id,
             if has_expired {
-                Dropped::Expired
+                DropReason::Expired
             } else {
-                Dropped::Replaced
+                DropReason::Replaced
             },
         );
     }
@@ -196,15 +196,20 @@ impl Tracker {
             .range((lane, 0, lowest)..(lane, next_nonce, lowest));
         let replaced: Vec<TransactionId> = passed
             .map(|(.., id)| *id)
-            .filter(|id| !self.is_used(id))
+            .filter(|id| !self.is_executed(id))
             .collect();
         replaced
             .iter()
-            .for_each(|id| self.drop_pending(id, Dropped::Replaced));
+            .for_each(|id| self.drop_pending(id, DropReason::Replaced));
     }
 
     /// Remembers why a transaction had no effect.
-    pub(crate) fn record_dropped(&mut self, id: TransactionId, why: Dropped, valid_until_ms: u64) {
+    pub(crate) fn record_dropped(
+        &mut self,
+        id: TransactionId,
+        why: DropReason,
+        valid_until_ms: u64,
+    ) {
         if self.dropped.insert(id, (why, valid_until_ms)).is_none() {
             self.drop_order.push_back(id);
         }
@@ -218,45 +223,46 @@ impl Tracker {
 
     /// Records that a snapshot replaced the state, so that pending transactions may have executed unseen.
     pub(crate) fn skip_blocks(&mut self) {
-        self.own
+        self.pending
             .values_mut()
             .for_each(|waiting| waiting.has_missed_blocks = true);
     }
 
     /// Returns the reason and the expiry time of a dropped transaction.
-    pub(crate) fn dropped(&self, id: &TransactionId) -> Option<(Dropped, u64)> {
+    pub(crate) fn dropped(&self, id: &TransactionId) -> Option<(DropReason, u64)> {
         self.dropped.get(id).copied()
     }
 
     /// Returns the lane, nonce and expiry time of a pending transaction.
     pub(crate) fn pending(&self, id: &TransactionId) -> Option<(Lane, u64, u64)> {
-        self.own
+        self.pending
             .get(id)
             .map(|waiting| (waiting.lane, waiting.nonce, waiting.valid_until_ms))
     }
 
     /// Records the transactions of a block that is executed but not durable yet.
-    pub(crate) fn begin(&mut self, height: u64, transactions: Vec<TransactionId>) {
+    pub(crate) fn begin_block(&mut self, height: u64, transactions: Vec<TransactionId>) {
         self.writing.push_back((height, transactions));
     }
 
     /// Whether this transaction was executed in a recent block, durable or not.
-    pub(crate) fn is_used(&self, id: &TransactionId) -> bool {
-        self.placed.contains_key(id) || self.writing.iter().any(|(_, writing)| writing.contains(id))
+    pub(crate) fn is_executed(&self, id: &TransactionId) -> bool {
+        self.executed.contains_key(id)
+            || self.writing.iter().any(|(_, writing)| writing.contains(id))
     }
 
     /// Records the receipts of a durable block, and drops the pending transactions that expired before its
     /// time.
-    pub(crate) fn add(&mut self, (height, time): (u64, Time), receipts: &[Receipt]) {
+    pub(crate) fn record_durable_block(&mut self, height: u64, time: Time, receipts: &[Receipt]) {
         while self
             .writing
             .pop_front_if(|(writing, _)| *writing <= height)
             .is_some()
         {}
 
-        let valid = self.ends.split_off(&(time.0, TransactionId([0; 32])));
-        for (_, id) in std::mem::replace(&mut self.ends, valid) {
-            self.drop_pending(&id, Dropped::Expired);
+        let valid = self.by_expiry.split_off(&(time.0, TransactionId([0; 32])));
+        for (_, id) in std::mem::replace(&mut self.by_expiry, valid) {
+            self.drop_pending(&id, DropReason::Expired);
         }
 
         for (index, receipt) in (0..).zip(receipts) {
@@ -268,25 +274,25 @@ impl Tracker {
                 code: receipt.code,
                 fee: receipt.fee,
             };
-            if self.placed.insert(receipt.id, place).is_none() {
-                self.order.push_back(receipt.id);
+            if self.executed.insert(receipt.id, place).is_none() {
+                self.execution_order.push_back(receipt.id);
             }
         }
 
-        while self.order.len() > MAX_EXECUTED {
-            if let Some(oldest) = self.order.pop_front() {
-                self.placed.remove(&oldest);
+        while self.execution_order.len() > MAX_EXECUTED {
+            if let Some(oldest) = self.execution_order.pop_front() {
+                self.executed.remove(&oldest);
             }
         }
     }
 
     /// Returns a transaction's position in the chain, if it is in a recent durable block.
-    pub(crate) fn place(&self, id: &TransactionId) -> Option<ReceiptPosition> {
-        self.placed.get(id).copied()
+    pub(crate) fn position(&self, id: &TransactionId) -> Option<ReceiptPosition> {
+        self.executed.get(id).copied()
     }
 
     /// Returns the stage of a transaction that this validator admitted and that is not in a block yet.
-    pub(crate) fn own(&self, id: &TransactionId) -> Option<Stage> {
-        self.own.get(id).map(|waiting| waiting.stage)
+    pub(crate) fn pending_stage(&self, id: &TransactionId) -> Option<Stage> {
+        self.pending.get(id).map(|waiting| waiting.stage)
     }
 }

@@ -14,7 +14,7 @@ use wmall_rbft::{
 };
 use wmall_tasks::SpawnBoxed;
 
-use super::hello::Introduction;
+use super::hello::LocalIdentity;
 use super::socket::Socket;
 use super::wire::{Class, Request, ask, write_frame};
 
@@ -47,12 +47,12 @@ pub async fn attack(
         .step_by(10)
         .flat_map(|at| [vote(at, 1), vote(at, 2)])
         .collect();
-    let view = longest_view(seat);
+    let view = largest_new_view(seat);
 
     let socket = Socket::bind(([127, 0, 0, 1], 0).into())?;
     let mut attacks = JoinSet::new();
     for victim in victims {
-        let own = Introduction {
+        let own = LocalIdentity {
             chain,
             key: key.clone(),
             process: [9; 16],
@@ -71,7 +71,7 @@ pub async fn attack(
 }
 
 /// Builds a `NewView` of the maximum message size. It decodes, but fails verification.
-fn longest_view(seat: Seat) -> Bytes {
+fn largest_new_view(seat: Seat) -> Bytes {
     let epoch = Epoch(0);
     let view = View(1);
     let signature = [0; 64];
@@ -95,7 +95,7 @@ fn longest_view(seat: Seat) -> Bytes {
 }
 
 /// Builds a well-formed batch whose transaction expired long ago.
-fn stale_batch(Introduction { chain, key, .. }: &Introduction, nonce: u64) -> Vec<u8> {
+fn stale_batch(LocalIdentity { chain, key, .. }: &LocalIdentity, nonce: u64) -> Vec<u8> {
     let body = Body {
         module: u16::MAX,
         payload: vec![7; 60 << 10],
@@ -114,7 +114,7 @@ pub async fn occupy_follower_slots(
     for victim in victims {
         let socket = Socket::bind((victim.ip(), 0).into())?;
         for _ in 0..count {
-            let own = Introduction {
+            let own = LocalIdentity {
                 chain: genesis.id(),
                 key: KeyFile::generate()?,
                 process: [9; 16],
@@ -127,7 +127,7 @@ pub async fn occupy_follower_slots(
     Ok(())
 }
 
-async fn stay_connected(socket: Socket, own: Introduction, victim: SocketAddr) {
+async fn stay_connected(socket: Socket, own: LocalIdentity, victim: SocketAddr) {
     while let Ok(connecting) = socket.connect(victim) {
         if let Ok(connection) = connecting.await
             && own.dial(&connection).await.is_ok()
@@ -142,7 +142,7 @@ async fn stay_connected(socket: Socket, own: Introduction, victim: SocketAddr) {
 /// five attacks.
 async fn attack_one(
     socket: Socket,
-    own: Introduction,
+    own: LocalIdentity,
     victim: SocketAddr,
     votes: Vec<Vec<u8>>,
     view: Bytes,

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_the_peer_has_by_now_is_not_sent() {
+    fn batch_stored_by_peer_is_not_sent() {
         let mut queue = BatchQueue::default();
         let now = Instant::now();
         assert!((0..4).all(|n| queue.push(digest(n), now)));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_reads_nothing_or_reports_nothing_takes_bounded_memory() {
+    fn queue_for_unresponsive_peer_is_bounded() {
         let mut queue = BatchQueue::default();
         let now = Instant::now();
         assert_eq!(

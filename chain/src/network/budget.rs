@@ -4,7 +4,7 @@
 //! would make memory grow with the number of validators, so each peer gets a share of a fixed total.
 
 /// Memory budget in bytes for data in transit on one class of streams, summed over all validators.
-const TOTAL: usize = 12 << 20;
+const TOTAL_WINDOW_BYTES: usize = 12 << 20;
 /// Upper and lower bounds of one peer's share, in bytes. The lower bound keeps a link usable when there are
 /// very many validators.
 pub(super) const MAX_WINDOW: u32 = 4 << 20;
@@ -13,7 +13,7 @@ const MIN_WINDOW: u32 = 256 << 10;
 /// Returns how many bytes of one stream may be in transit. The same limit applies to messages that
 /// have been read and wait for the engine.
 pub(super) fn window(peers: usize) -> u32 {
-    u32::try_from(TOTAL / peers.max(1))
+    u32::try_from(TOTAL_WINDOW_BYTES / peers.max(1))
         .unwrap_or(MAX_WINDOW)
         .clamp(MIN_WINDOW, MAX_WINDOW)
 }
@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buffers_of_21_validators_take_no_more_than_those_of_four() {
+    fn total_buffer_size_does_not_grow_with_peers() {
         for peers in 3..=20 {
             assert!(peers * window(peers) as usize <= 3 * window(3) as usize);
             assert!(peers * vote_queue(peers) <= 3 * vote_queue(3));

@@ -14,7 +14,7 @@ use wmall_rbft::PublicKey;
 
 use super::hello::Peer;
 use super::wire::{REFUSED, TWIN};
-use crate::workers::Share;
+use crate::workers::WorkerShare;
 
 /// Maximum number of connected followers.
 const MAX_FOLLOWERS: usize = 16;
@@ -29,7 +29,7 @@ pub(super) struct Caller {
     source: IpAddr,
     pub(super) evicted: CancellationToken,
     /// The peer's share of worker threads for verifying large messages, across all its connections.
-    pub(super) share: Share,
+    pub(super) share: WorkerShare,
 }
 
 /// All peers with incoming connections, by key.
@@ -41,7 +41,8 @@ impl Callers {
     /// to close the connection with.
     pub(super) fn admit(
         &mut self,
-        (Peer { key, process }, source): (Peer, IpAddr),
+        Peer { key, process }: Peer,
+        source: IpAddr,
         is_exempt: impl Fn(&PublicKey) -> bool,
     ) -> Result<Arc<Caller>, VarInt> {
         let connections = |caller: &Arc<Caller>| Arc::strong_count(caller) - 1;
@@ -56,7 +57,7 @@ impl Callers {
         }
 
         let evicted = CancellationToken::new();
-        let share = Share::new_for_peer();
+        let share = WorkerShare::new_for_peer();
         let caller = Arc::new(Caller {
             process,
             source,
@@ -81,11 +82,11 @@ impl Callers {
             return Ok(());
         }
 
-        let places = |source: IpAddr| followers.iter().filter(|(_, at)| *at == source).count();
-        let max = followers.iter().max_by_key(|(_, at)| places(*at));
+        let slots_of = |source: IpAddr| followers.iter().filter(|(_, at)| *at == source).count();
+        let max = followers.iter().max_by_key(|(_, at)| slots_of(*at));
         // Require a difference of two, or two addresses would keep evicting each other.
         let (key, _) = max
-            .filter(|(_, at)| places(*at) > places(source) + 1)
+            .filter(|(_, at)| slots_of(*at) > slots_of(source) + 1)
             .ok_or(REFUSED)?;
 
         self.0
@@ -100,14 +101,14 @@ impl Callers {
 mod tests {
     use super::*;
 
-    const SEATED: u8 = 200;
+    const VALIDATOR: u8 = 200;
 
     fn admit(callers: &mut Callers, key: u8, host: u8) -> Result<Arc<Caller>, VarInt> {
         let peer = Peer {
             key: [key; 32],
             process: [host; 16],
         };
-        callers.admit((peer, [10, 0, 0, host].into()), |key| key[0] == SEATED)
+        callers.admit(peer, [10, 0, 0, host].into(), |key| key[0] == VALIDATOR)
     }
 
     #[test]
@@ -131,7 +132,7 @@ mod tests {
         );
 
         assert_eq!(admit(&mut callers, 80, 1).err(), Some(REFUSED));
-        assert!(admit(&mut callers, SEATED, 1).is_ok());
+        assert!(admit(&mut callers, VALIDATOR, 1).is_ok());
 
         drop(second);
         assert!(
@@ -141,17 +142,17 @@ mod tests {
     }
 
     #[test]
-    fn a_key_has_one_process_and_few_connections() {
+    fn key_is_limited_to_one_process_and_few_connections() {
         let mut callers = Callers::default();
         let all: Vec<_> = (0..9)
-            .filter_map(|_| admit(&mut callers, SEATED, 1).ok())
+            .filter_map(|_| admit(&mut callers, VALIDATOR, 1).ok())
             .collect();
         assert_eq!(
-            (all.len(), admit(&mut callers, SEATED, 2).err()),
+            (all.len(), admit(&mut callers, VALIDATOR, 2).err()),
             (MAX_CONNECTIONS_PER_PEER, Some(TWIN))
         );
 
         drop(all);
-        assert!(admit(&mut callers, SEATED, 2).is_ok());
+        assert!(admit(&mut callers, VALIDATOR, 2).is_ok());
     }
 }

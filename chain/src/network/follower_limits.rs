@@ -9,12 +9,12 @@ use tokio::time::{Instant, sleep_until};
 use wmall_proto::share::Bounds;
 use wmall_transport::Room;
 
-use crate::workers::Share;
+use crate::workers::WorkerShare;
 
 /// Maximum number of followers' `Submit` requests that are processed concurrently.
 const MAX_CONCURRENT_SUBMITS: usize = 2;
 /// Rate limit for serving blocks and snapshots to followers, in bytes per second.
-const RATE: f64 = (32 << 20) as f64;
+const MAX_BYTES_PER_SECOND: f64 = (32 << 20) as f64;
 /// Limits of the queue for block and snapshot requests: one per source address, however many connections it
 /// has.
 const READ_QUEUE_LIMITS: Bounds = Bounds {
@@ -27,23 +27,23 @@ const READ_QUEUE_LIMITS: Bounds = Bounds {
 
 /// The resource limits that all followers share.
 pub(super) struct FollowerLimits {
-    checks: Semaphore,
-    line: Room<IpAddr>,
+    submit_permits: Semaphore,
+    read_queue: Room<IpAddr>,
     /// Earliest time for the next large response. The mutex is fair, so requests are served in order of
     /// arrival.
-    next: Mutex<Instant>,
+    next_response_at: Mutex<Instant>,
     /// Limits followers' reads to one thread, even if a follower disconnects during a read and sends a new
     /// request.
-    reading: Share,
+    reading: WorkerShare,
 }
 
 impl FollowerLimits {
     pub(super) fn new() -> Self {
         Self {
-            checks: Semaphore::new(MAX_CONCURRENT_SUBMITS),
-            line: Room::new(READ_QUEUE_LIMITS),
-            next: Instant::now().into(),
-            reading: Share::new_for_peer(),
+            submit_permits: Semaphore::new(MAX_CONCURRENT_SUBMITS),
+            read_queue: Room::new(READ_QUEUE_LIMITS),
+            next_response_at: Instant::now().into(),
+            reading: WorkerShare::new_for_peer(),
         }
     }
 
@@ -52,7 +52,7 @@ impl FollowerLimits {
         &self,
         response: impl Future<Output = Option<Vec<u8>>>,
     ) -> Option<Vec<u8>> {
-        let _share = self.checks.acquire().await.ok()?;
+        let _share = self.submit_permits.acquire().await.ok()?;
         response.await
     }
 
@@ -60,14 +60,15 @@ impl FollowerLimits {
     /// place in the queue within `limit`.
     pub(super) async fn pace(
         &self,
-        (source, limit): (IpAddr, Duration),
+        source: IpAddr,
+        limit: Duration,
         response: impl Future<Output = Option<Vec<u8>>>,
     ) -> Option<Vec<u8>> {
-        let _place = self.line.take(source, false, 1, limit).await.ok()?;
-        let mut next = self.next.lock().await;
+        let _place = self.read_queue.take(source, false, 1, limit).await.ok()?;
+        let mut next = self.next_response_at.lock().await;
         sleep_until(*next).await;
-        let bytes = self.reading.cover(response).await?;
-        *next = Instant::now() + Duration::from_secs_f64(bytes.len() as f64 / RATE);
+        let bytes = self.reading.scope(response).await?;
+        *next = Instant::now() + Duration::from_secs_f64(bytes.len() as f64 / MAX_BYTES_PER_SECOND);
         Some(bytes)
     }
 }
@@ -88,7 +89,7 @@ mod tests {
             tokio::spawn(async move {
                 let response = async { answered.send(host).ok().map(|()| vec![0; 1 << 20]) };
                 follower_limits
-                    .pace(([10, 0, 0, host].into(), Duration::from_secs(60)), response)
+                    .pace([10, 0, 0, host].into(), Duration::from_secs(60), response)
                     .await
             });
         }

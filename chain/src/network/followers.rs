@@ -77,7 +77,7 @@ impl Followers {
 
         match self.is_open() {
             _ if is_listed || is_validator(key, handles, self.is_channel) => Access::ReadAndRelay,
-            _ if !self.is_channel && is_of_member(key, handles) => Access::ReadAndRelay,
+            _ if !self.is_channel && is_registered_by_member(key, handles) => Access::ReadAndRelay,
             true if self.has_rpc_tokens => Access::Read,
             true => Access::ReadAndRelay,
             false => Access::None,
@@ -109,7 +109,7 @@ pub(super) fn contenders(handles: &NetworkHandles) -> Vec<PublicKey> {
 
 /// Whether a member of the association has registered the key. Such keys need no listing, so that
 /// validators cannot lock out rival candidates.
-fn is_of_member(key: &PublicKey, handles: &NetworkHandles) -> bool {
+fn is_registered_by_member(key: &PublicKey, handles: &NetworkHandles) -> bool {
     wmall_chain_runtime::gov::may_follow(Reader(&*handles.ledger.state()), key).unwrap_or(false)
 }
 

@@ -13,12 +13,12 @@ use wmall_rbft::{Checker, Signer};
 use super::wire::{read_frame, write_frame};
 
 /// Timeout for the handshake.
-const LIMIT: Duration = Duration::from_secs(5);
-const MAX_HELLO: usize = 1024;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_HELLO_BYTES: usize = 1024;
 
 /// The identity that this process presents in the handshake.
 #[derive(Clone)]
-pub(super) struct Introduction {
+pub(super) struct LocalIdentity {
     pub(super) chain: ChainId,
     pub(super) key: KeyFile,
     /// Random id of this process, which distinguishes two processes that use the same key.
@@ -50,7 +50,7 @@ enum End {
 }
 
 /// Returns the digest that one end signs. It binds the `Hello` to this TLS session.
-fn signed(connection: &Connection, end: End, hello: &Hello) -> Result<[u8; 32], String> {
+fn signing_digest(connection: &Connection, end: End, hello: &Hello) -> Result<[u8; 32], String> {
     let mut derived = [0u8; 32];
     let exported = connection.export_keying_material(
         &mut derived,
@@ -66,8 +66,8 @@ fn signed(connection: &Connection, end: End, hello: &Hello) -> Result<[u8; 32], 
     ))
 }
 
-impl Introduction {
-    async fn say(
+impl LocalIdentity {
+    async fn send_hello(
         &self,
         connection: &Connection,
         end: End,
@@ -82,20 +82,23 @@ impl Introduction {
             process,
             signature: [0; 64],
         };
-        hello.signature = self.key.signer().sign(&signed(connection, end, &hello)?);
+        hello.signature = self
+            .key
+            .signer()
+            .sign(&signing_digest(connection, end, &hello)?);
 
         write_frame(stream, encode(&hello))
             .await
             .map_err(|e| e.to_string())
     }
 
-    async fn hear(
+    async fn receive_hello(
         &self,
         connection: &Connection,
         end: End,
         stream: &mut RecvStream,
     ) -> Result<Peer, String> {
-        let bytes = read_frame(stream, MAX_HELLO)
+        let bytes = read_frame(stream, MAX_HELLO_BYTES)
             .await
             .map_err(|e| e.to_string())?;
         let hello: Hello = decode(&bytes).map_err(|e| e.to_string())?;
@@ -105,7 +108,7 @@ impl Introduction {
         }
         if !Zip215.check(
             &hello.key,
-            &signed(connection, end, &hello)?,
+            &signing_digest(connection, end, &hello)?,
             &hello.signature,
         ) {
             return Err("the peer's handshake signature does not match its key".into());
@@ -119,28 +122,32 @@ impl Introduction {
 
     /// Performs the handshake as the dialling end, and returns the peer's identity.
     pub(super) async fn dial(&self, connection: &Connection) -> Result<Peer, String> {
-        let talk = async {
+        let handshake = async {
             let (mut send, mut receive) = connection.open_bi().await.map_err(|e| e.to_string())?;
-            self.say(connection, End::Dialer, &mut send).await?;
-            self.hear(connection, End::Acceptor, &mut receive).await
+            self.send_hello(connection, End::Dialer, &mut send).await?;
+            self.receive_hello(connection, End::Acceptor, &mut receive)
+                .await
         };
 
-        tokio::time::timeout(LIMIT, talk)
+        tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake)
             .await
             .map_err(|_| "the handshake timed out")?
     }
 
     /// Performs the handshake as the accepting end, and returns the peer's identity.
     pub(super) async fn accept(&self, connection: &Connection) -> Result<Peer, String> {
-        let talk = async {
+        let handshake = async {
             let (mut send, mut receive) =
                 connection.accept_bi().await.map_err(|e| e.to_string())?;
-            let peer = self.hear(connection, End::Dialer, &mut receive).await?;
-            self.say(connection, End::Acceptor, &mut send).await?;
+            let peer = self
+                .receive_hello(connection, End::Dialer, &mut receive)
+                .await?;
+            self.send_hello(connection, End::Acceptor, &mut send)
+                .await?;
             Ok(peer)
         };
 
-        tokio::time::timeout(LIMIT, talk)
+        tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake)
             .await
             .map_err(|_| "the handshake timed out")?
     }

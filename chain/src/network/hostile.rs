@@ -8,12 +8,12 @@ use wmall_chain_api::{ChainApiClient, KeyFile, PlaceView, Subject};
 
 use super::Peers;
 use super::attack::attack;
-use super::hello::Introduction;
+use super::hello::LocalIdentity;
 use super::inbox::{PeerEvent, queues};
-use crate::tests::{Chain, LONG};
+use crate::tests::{Chain, TEST_TIMEOUT};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hostile_validator_changes_nothing_and_is_noted() {
+async fn hostile_validator_is_tolerated_and_recorded() {
     let mut chain = Chain::new(4);
     (0..3).for_each(|i| chain.start(i));
 
@@ -43,7 +43,7 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(LONG, recorded)
+    tokio::time::timeout(TEST_TIMEOUT, recorded)
         .await
         .expect("the double vote was not recorded on the chain");
 
@@ -55,10 +55,10 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
 
 /// Any validator can make another one dial itself, by publishing the victim's address as its own.
 #[tokio::test]
-async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
+async fn dialling_oneself_is_not_a_duplicate_key() {
     let chain = Chain::new(4);
     let raw = &chain.configs[0].raw;
-    let (to_engine, mut heard) = queues();
+    let (to_engine, mut inbox) = queues();
     let key = KeyFile::load(&raw.key).unwrap();
     let peers = Peers::bind(
         raw.listen,
@@ -73,7 +73,7 @@ async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
     for (process, is_second) in [(peers.own.process, false), ([7; 16], true)] {
         let connection = peers.socket.connect(raw.listen).unwrap().await.unwrap();
         // The accepting end may close the connection before its `Hello` arrives.
-        let _ = Introduction {
+        let _ = LocalIdentity {
             process,
             ..peers.own.clone()
         }
@@ -81,7 +81,7 @@ async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
         .await;
         connection.closed().await;
         assert_eq!(
-            matches!(heard.votes.try_recv(), Ok((PeerEvent::OwnKey(_), _))),
+            matches!(inbox.votes.try_recv(), Ok((PeerEvent::OwnKey(_), _))),
             is_second
         );
     }

@@ -20,7 +20,7 @@ use super::vote_queue::MAX_SMALL_MESSAGE;
 use super::wire::{Class, FrameError, NOT_ALLOWED, read_message};
 use super::{NetworkHandles, PeerLink, Peers, lock};
 use crate::signatures::check_each;
-use crate::workers::Share;
+use crate::workers::WorkerShare;
 
 /// Delay before each message from a follower is handled. Its messages are requests, which cost more to serve
 /// than to send.
@@ -31,18 +31,22 @@ const MAX_INLINE_CHECK_BYTES: usize = 256;
 /// Number of invalid messages tolerated on one stream before the peer is disconnected.
 const MAX_INVALID_MESSAGES: u32 = 64;
 /// The interval between checks that a connected peer is still allowed.
-const ACCESS_CHECK: Duration = Duration::from_secs(1);
+const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Peers {
     /// Serves an authenticated incoming connection until it closes.
-    pub(super) async fn read_from(self: &Arc<Self>, connection: &Connection, peer: Peer) {
+    pub(super) async fn serve_connection(self: &Arc<Self>, connection: &Connection, peer: Peer) {
         let Peer { key, process } = peer;
         if key == self.own.key.public() {
             // A validator dials itself if another validator publishes its address, by mistake or
             // maliciously. Only a different process id means that the key is in use twice.
             if process != self.own.process {
                 let from = connection.remote_address().to_string();
-                let _ = self.heard.votes.send((PeerEvent::OwnKey(from), None)).await;
+                let _ = self
+                    .to_engine
+                    .votes
+                    .send((PeerEvent::OwnKey(from), None))
+                    .await;
             }
             return;
         }
@@ -55,7 +59,7 @@ impl Peers {
         let from = source(connection.remote_address().ip());
         let contenders = contenders(&self.handles);
         let is_exempt = |key: &PublicKey| self.has_seat(key) || contenders.contains(key);
-        let admitted = lock(&self.callers).admit((peer, from), is_exempt);
+        let admitted = lock(&self.callers).admit(peer, from, is_exempt);
         let caller = match admitted {
             Ok(caller) => caller,
             Err(reason) => return connection.close(reason, b""),
@@ -63,9 +67,9 @@ impl Peers {
 
         // A follower is not dialled, so messages to it are sent on this connection.
         let is_member = self.is_member(&key);
-        let visitor = (!is_member).then(|| {
+        let follower_link = (!is_member).then(|| {
             let link = Arc::new(self.new_link(key, FOLLOWER_QUEUE_BYTES));
-            let reached = PeerLink {
+            let peer_link = PeerLink {
                 link: link.clone(),
                 addresses: None,
                 task: None,
@@ -76,31 +80,31 @@ impl Peers {
                 .get(&key)
                 .is_none_or(|known| known.addresses.is_none())
             {
-                links.insert(key, reached);
+                links.insert(key, peer_link);
             }
             link
         });
 
         let answering = async {
-            match &visitor {
+            match &follower_link {
                 Some(link) => link.send_on(connection).await,
                 None => drop(connection.closed().await),
             }
         };
         tokio::select! {
             () = answering => {}
-            () = self.read_streams(connection, (key, &caller.share)) => {}
+            () = self.read_streams(connection, key, &caller.share) => {}
             // The peer's role has changed. It reconnects and is served in its new role.
             () = self.membership_change(&key, is_member) => {}
             () = caller.evicted.cancelled() => {}
             () = self.loss_of_access(&key) => connection.close(NOT_ALLOWED, b""),
         }
 
-        if let Some(link) = visitor {
+        if let Some(link) = follower_link {
             let mut links = lock(&self.links);
             if links
                 .get(&key)
-                .is_some_and(|reached| Arc::ptr_eq(&reached.link, &link))
+                .is_some_and(|peer_link| Arc::ptr_eq(&peer_link.link, &link))
             {
                 links.remove(&key);
             }
@@ -110,7 +114,7 @@ impl Peers {
     /// Returns once a peer is no longer a validator or an allowed follower.
     async fn loss_of_access(&self, key: &PublicKey) {
         while self.followers.access(key, &self.handles) != Access::None {
-            tokio::time::sleep(ACCESS_CHECK).await;
+            tokio::time::sleep(ACCESS_CHECK_INTERVAL).await;
         }
     }
 
@@ -119,7 +123,8 @@ impl Peers {
     pub(super) async fn read_streams(
         self: &Arc<Self>,
         connection: &Connection,
-        (from, share): (PublicKey, &Share),
+        from: PublicKey,
+        share: &WorkerShare,
     ) {
         let mut tasks = tokio::task::JoinSet::new();
         let turn = Arc::new(tokio::sync::Mutex::new(()));
@@ -132,12 +137,12 @@ impl Peers {
             tokio::select! {
                 stream = connection.accept_uni() => {
                     let Ok(stream) = stream else { return };
-                    tasks.spawn_boxed(async move { this.read_messages(stream, (from, share)).await });
+                    tasks.spawn_boxed(async move { this.read_messages(stream, from, share).await });
                 }
                 stream = connection.accept_bi() => {
                     let Ok(stream) = stream else { return };
                     tasks.spawn_boxed(async move {
-                        this.answer((&from, address), stream, &turn).await;
+                        this.serve_request(&from, address, stream, &turn).await;
                         Ok(())
                     });
                 }
@@ -160,13 +165,14 @@ impl Peers {
     async fn read_messages(
         &self,
         mut stream: RecvStream,
-        (from, share): (PublicKey, Share),
+        from: PublicKey,
+        share: WorkerShare,
     ) -> Result<(), String> {
         let mut class = [0u8; 1];
         if stream.read_exact(&mut class).await.is_err() {
             return Ok(());
         }
-        let class = Class::of(class[0]).ok_or("unknown stream class")?;
+        let class = Class::from_byte(class[0]).ok_or("unknown stream class")?;
 
         // Limit the bytes from this stream that wait for the engine. A single message may exceed the limit.
         let window = self.socket.window() as usize;
@@ -174,7 +180,7 @@ impl Peers {
         let room = Arc::new(Semaphore::new(window));
 
         loop {
-            let bytes = match read_message(&mut stream, (class, self.has_seat(&from))).await {
+            let bytes = match read_message(&mut stream, class, self.has_seat(&from)).await {
                 Ok(bytes) => bytes,
                 Err(FrameError::Ended) => return Ok(()),
                 Err(error) => return Err(error.to_string()),
@@ -183,21 +189,21 @@ impl Peers {
             let queue = match class {
                 _ if !self.has_seat(&from) => {
                     tokio::time::sleep(FOLLOWER_PAUSE).await;
-                    &self.heard.followers
+                    &self.to_engine.followers
                 }
-                Class::Votes => &self.heard.votes,
-                Class::Batches => &self.heard.batches,
+                Class::Votes => &self.to_engine.votes,
+                Class::Batches => &self.to_engine.batches,
             };
 
             let length = u32::try_from(bytes.len().min(window)).unwrap_or(u32::MAX);
-            let waiting = room
+            let permit = room
                 .clone()
                 .acquire_many_owned(length)
                 .await
                 .map_err(|e| e.to_string())?;
 
-            let heard = match self.check_on_worker((from, class, &share), bytes).await {
-                Ok(heard) => heard,
+            let event = match self.check_on_worker(from, class, &share, bytes).await {
+                Ok(event) => event,
                 Err(why) => {
                     rejected += 1;
                     tracing::debug!(name: "a_message_is_refused", why, "rejected a message from a peer");
@@ -208,7 +214,7 @@ impl Peers {
                 }
             };
 
-            if queue.send((heard, Some(waiting))).await.is_err() {
+            if queue.send((event, Some(permit))).await.is_err() {
                 return Ok(());
             }
         }
@@ -218,20 +224,22 @@ impl Peers {
     /// and each peer at most one large vote-class message.
     async fn check_on_worker(
         &self,
-        (from, class, share): (PublicKey, Class, &Share),
+        from: PublicKey,
+        class: Class,
+        share: &WorkerShare,
         bytes: Vec<u8>,
     ) -> Result<PeerEvent, String> {
         let handles = self.handles.clone();
         let workers = &self.handles.workers;
         let length = bytes.len();
-        let work = move || check(&handles, (from, class), &bytes);
+        let work = move || verify_message(&handles, from, class, &bytes);
 
         let checked = match class {
             _ if length <= MAX_INLINE_CHECK_BYTES => return work(),
-            _ if !self.has_seat(&from) => share.cover(workers.followers.run(work)).await,
+            _ if !self.has_seat(&from) => share.scope(workers.followers.run(work)).await,
             Class::Batches => workers.batches.run(work).await,
             Class::Votes if length <= MAX_SMALL_MESSAGE => workers.votes.run(work).await,
-            Class::Votes => share.cover(workers.views.run(work)).await,
+            Class::Votes => share.scope(workers.views.run(work)).await,
         };
         checked.map_err(|e| e.to_string())?
     }
@@ -239,9 +247,10 @@ impl Peers {
 
 /// Verifies a message and, for a batch, all its transactions, so that executing a block needs no signature
 /// checks.
-fn check(
+fn verify_message(
     handles: &NetworkHandles,
-    (from, class): (PublicKey, Class),
+    from: PublicKey,
+    class: Class,
     bytes: &[u8],
 ) -> Result<PeerEvent, String> {
     let message = Message::decode(bytes).map_err(|e| e.to_string())?;
@@ -308,7 +317,7 @@ mod tests {
 
     /// Block execution does not verify signatures, so a bad one must be rejected here.
     #[test]
-    fn a_batch_with_one_bad_transaction_is_refused() {
+    fn batch_with_one_bad_transaction_is_rejected() {
         let chain = Chain::new(4);
         let handles = chain.parts_of(0).network();
         let id = chain.genesis.id();
@@ -320,21 +329,22 @@ mod tests {
             payload: vec![1],
         };
         let sign = |nonce| user.sign(Unsigned::new(&id, user.account(), nonce, 1 << 60, body()));
-        let heard = |payload: Vec<u8>| {
+        let receive = |payload: Vec<u8>| {
             let batch = Batch::sign(&id, peer.public(), payload, &peer.signer());
             let bytes = Message::Batch(batch).encode();
-            let among_votes = check(&handles, (peer.public(), Class::Votes), &bytes).map(drop);
+            let among_votes =
+                verify_message(&handles, peer.public(), Class::Votes, &bytes).map(drop);
             assert!(among_votes.unwrap_err().contains("another class"));
-            check(&handles, (peer.public(), Class::Batches), &bytes).map(drop)
+            verify_message(&handles, peer.public(), Class::Batches, &bytes).map(drop)
         };
 
         let good: Vec<Transaction> = (0..3).map(sign).collect();
-        assert_eq!(heard(join_batch(&good)), Ok(()));
+        assert_eq!(receive(join_batch(&good)), Ok(()));
 
         let with = |change: &dyn Fn(&mut Transaction)| {
             let mut all = good.clone();
             change(&mut all[1]);
-            heard(join_batch(&all)).unwrap_err()
+            receive(join_batch(&all)).unwrap_err()
         };
         assert!(with(&|t| t.unsigned.nonce = 9).contains("signature"));
         assert!(with(&|t| t.signatures.clear()).contains("signatures"));
@@ -354,6 +364,6 @@ mod tests {
         });
         assert!(malleated.contains("signature"), "{malleated}");
 
-        assert!(heard(b"no transactions".to_vec()).is_err());
+        assert!(receive(b"no transactions".to_vec()).is_err());
     }
 }

@@ -14,7 +14,7 @@ use wmall_rbft::{Digest, PublicKey};
 use wmall_traces::Frame;
 
 use super::batch_queue::BatchQueue;
-use super::hello::Introduction;
+use super::hello::LocalIdentity;
 use super::socket::Socket;
 use super::vote_queue::{Outgoing, VoteQueue};
 use super::wire::{Class, NOT_ALLOWED, TWIN, write_frame};
@@ -24,8 +24,8 @@ use crate::workers::Workers;
 /// Maximum bytes of messages queued for a follower, which could send requests and never read the responses.
 pub(super) const FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
 /// Initial and maximum backoff between attempts to connect to a peer.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The send queues and the current connection for one peer.
@@ -47,7 +47,8 @@ pub(super) struct Link {
 impl Link {
     pub(super) fn new(
         key: PublicKey,
-        (batch_log, workers): (Arc<BatchLog>, Arc<Workers>),
+        batch_log: Arc<BatchLog>,
+        workers: Arc<Workers>,
         max_bytes: usize,
     ) -> Self {
         let (batches, added, refused_as_twin) = Default::default();
@@ -105,9 +106,9 @@ impl Link {
 
     /// Connects to the first of these addresses where the peer responds, and sends queued messages.
     /// Reconnects forever.
-    pub(super) async fn run(&self, socket: Socket, addresses: &[String], own: Introduction) {
+    pub(super) async fn run(&self, socket: Socket, addresses: &[String], own: LocalIdentity) {
         let _frame = Frame::enter("link");
-        let mut pause = FIRST_PAUSE;
+        let mut pause = INITIAL_BACKOFF;
         loop {
             for address in addresses {
                 let connection = match self.dial(&socket, address, &own).await {
@@ -124,20 +125,20 @@ impl Link {
 
                 let begun = Instant::now();
                 self.send_on(&connection).await;
-                self.record_end(&connection);
-                if begun.elapsed() > LONGEST_PAUSE {
-                    pause = FIRST_PAUSE;
+                self.report_rejection(&connection);
+                if begun.elapsed() > MAX_BACKOFF {
+                    pause = INITIAL_BACKOFF;
                 }
                 break;
             }
 
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            pause = (pause * 2).min(MAX_BACKOFF);
         }
     }
 
     /// Reports a connection that the peer closed with `TWIN` or `NOT_ALLOWED`.
-    fn record_end(&self, connection: &Connection) {
+    fn report_rejection(&self, connection: &Connection) {
         let Some(ConnectionError::ApplicationClosed(closed)) = connection.close_reason() else {
             return;
         };
@@ -155,7 +156,7 @@ impl Link {
         &self,
         socket: &Socket,
         address: &str,
-        own: &Introduction,
+        own: &LocalIdentity,
     ) -> Result<Connection, String> {
         let _frame = Frame::enter("dialling");
         let resolving = tokio::time::timeout(DIAL_TIMEOUT, tokio::net::lookup_host(address)).await;
@@ -163,12 +164,12 @@ impl Link {
             .map_err(|_| "name resolution timed out")?
             .map_err(|e| e.to_string())?;
 
-        let mut last = format!("{address} does not resolve to an IP address");
+        let mut last_error = format!("{address} does not resolve to an IP address");
         for at in Vec::from_iter(resolved) {
             let connecting = match socket.connect(at) {
                 Ok(connecting) => connecting,
                 Err(why) => {
-                    last = why;
+                    last_error = why;
                     continue;
                 }
             };
@@ -178,7 +179,7 @@ impl Link {
                     let peer = own
                         .dial(&connection)
                         .await
-                        .inspect_err(|_| self.record_end(&connection));
+                        .inspect_err(|_| self.report_rejection(&connection));
                     peer.map(|peer| (connection, peer))
                 }
                 Ok(Err(error)) => Err(error.to_string()),
@@ -187,12 +188,14 @@ impl Link {
 
             match connected {
                 Ok((connection, peer)) if peer.key == self.key => return Ok(connection),
-                Ok(_) => last = "a peer with a different key is listening at this address".into(),
-                Err(why) => last = why,
+                Ok(_) => {
+                    last_error = "a peer with a different key is listening at this address".into()
+                }
+                Err(why) => last_error = why,
             }
         }
 
-        Err(last)
+        Err(last_error)
     }
 
     /// Sends queued messages on this connection until it closes.

@@ -18,24 +18,26 @@ pub fn begin_lying(directory: &Path) {
 
 /// Stops the corruption, and returns the kinds of response that were corrupted.
 #[cfg(test)]
-pub(crate) fn end(directory: &Path) -> BTreeSet<&'static str> {
+pub(crate) fn end_lying(directory: &Path) -> BTreeSet<&'static str> {
     lock(&LIARS).remove(directory).unwrap()
 }
 
 /// Corrupts a response if the validator is set to lie and has not corrupted one of this kind yet.
 pub(super) fn corrupt_response(directory: &Path, mut response: Response) -> Response {
     let mut liars = lock(&LIARS);
-    let Some(told) = liars.get_mut(directory) else {
+    let Some(corrupted) = liars.get_mut(directory) else {
         return response;
     };
 
     match &mut response {
-        Response::Checkpoint(checkpoint) if told.insert("checkpoint") => checkpoint.leaves += 1,
-        Response::Blocks(blocks, _) if told.insert("blocks") => blocks[0].proposed_ms += 1,
-        Response::Snapshot(snapshot) if told.insert("snapshot") => {
+        Response::Checkpoint(checkpoint) if corrupted.insert("checkpoint") => {
+            checkpoint.leaves += 1
+        }
+        Response::Blocks(blocks, _) if corrupted.insert("blocks") => blocks[0].proposed_ms += 1,
+        Response::Snapshot(snapshot) if corrupted.insert("snapshot") => {
             snapshot.index.parts[0].root.0[0] ^= 1
         }
-        Response::File(bytes) if !bytes.is_empty() && told.insert("file") => bytes[0] ^= 1,
+        Response::File(bytes) if !bytes.is_empty() && corrupted.insert("file") => bytes[0] ^= 1,
         _ => {}
     }
     response

@@ -45,10 +45,10 @@ use wmall_transport::{Room, admit};
 use crate::mempool::Source;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
-use crate::workers::{Share, Workers};
+use crate::workers::{WorkerShare, Workers};
 use callers::Callers;
 use follower_limits::FollowerLimits;
-use hello::Introduction;
+use hello::LocalIdentity;
 use link::Link;
 use socket::Socket;
 use wire::{REFUSED, ask};
@@ -103,16 +103,16 @@ pub(crate) struct NetworkHandles {
 /// The connections to the other validators and to followers.
 pub(crate) struct Peers {
     handles: NetworkHandles,
-    own: Introduction,
+    own: LocalIdentity,
     socket: Socket,
     links: Mutex<BTreeMap<PublicKey, PeerLink>>,
     /// Incremented whenever the set of dialled validators is updated.
     changed: watch::Sender<u64>,
     callers: Mutex<Callers>,
-    introductions: Room<IpAddr>,
+    handshake_slots: Room<IpAddr>,
     follower_limits: FollowerLimits,
     pub(crate) followers: Arc<Followers>,
-    heard: Queues<Sender<Inbound>>,
+    to_engine: Queues<Sender<Inbound>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -125,7 +125,7 @@ impl Peers {
         address: SocketAddr,
         key: KeyFile,
         handles: NetworkHandles,
-        heard: Queues<Sender<Inbound>>,
+        to_engine: Queues<Sender<Inbound>>,
         followers: Arc<Followers>,
     ) -> Result<Arc<Self>, String> {
         let socket = Socket::bind(address)?;
@@ -137,7 +137,7 @@ impl Peers {
             .map_or(0, |set| set.keys().len().saturating_sub(1));
         socket.set_window(budget::window(peers));
 
-        let own = Introduction {
+        let own = LocalIdentity {
             chain: handles.ledger.chain,
             key,
             process: wmall_runtime::random::bytes(),
@@ -150,27 +150,27 @@ impl Peers {
             links: Mutex::default(),
             changed: watch::Sender::new(0),
             callers: Mutex::default(),
-            introductions: Room::new(HANDSHAKE_LIMITS),
+            handshake_slots: Room::new(HANDSHAKE_LIMITS),
             follower_limits: FollowerLimits::new(),
             followers,
-            heard,
+            to_engine,
         }))
     }
 
     /// Sets the validators to keep links to, and drops the links to any others. Each is connected at the
     /// first of its addresses that responds.
-    pub(crate) fn keep(self: &Arc<Self>, members: &[(PublicKey, Vec<String>)]) {
+    pub(crate) fn set_validators(self: &Arc<Self>, members: &[(PublicKey, Vec<String>)]) {
         let own = self.own.key.public();
         let peers = members.iter().filter(|(key, _)| *key != own).count();
         self.socket.set_window(budget::window(peers));
 
         let mut links = lock(&self.links);
-        links.retain(|key, reached| {
+        links.retain(|key, peer| {
             let now = members
                 .iter()
                 .find(|(member, _)| member == key)
                 .map(|(_, addresses)| addresses);
-            reached.addresses.as_ref() == now
+            peer.addresses.as_ref() == now
         });
 
         for (key, addresses) in members.iter().filter(|(key, _)| *key != own) {
@@ -184,7 +184,7 @@ impl Peers {
                 let task = wmall_tasks::spawn(async move {
                     tokio::join!(
                         dialing.run(socket, &at, own),
-                        this.watch(&dialing),
+                        this.report_twin_rejections(&dialing),
                         this.read_outgoing_connection(&dialing)
                     );
                 });
@@ -203,12 +203,12 @@ impl Peers {
 
     /// Notifies the engine whenever this peer reports that it is connected to another process with this
     /// validator's key.
-    async fn watch(&self, link: &Link) {
+    async fn report_twin_rejections(&self, link: &Link) {
         loop {
             link.refused_as_twin.notified().await;
             // A send fails only if the engine has stopped.
             let _ = self
-                .heard
+                .to_engine
                 .votes
                 .send((PeerEvent::Twin(link.key), None))
                 .await;
@@ -219,11 +219,11 @@ impl Peers {
     /// messages.
     async fn read_outgoing_connection(self: &Arc<Self>, link: &Link) {
         let mut connections = link.connections();
-        let share = Share::new_for_peer();
+        let share = WorkerShare::new_for_peer();
         loop {
             let connection = connections.borrow_and_update().clone();
             if let Some(connection) = connection {
-                self.read_streams(&connection, (link.key, &share)).await;
+                self.read_streams(&connection, link.key, &share).await;
             }
             if connections.changed().await.is_err() {
                 return;
@@ -246,7 +246,7 @@ impl Peers {
             votes,
             batches,
             followers,
-        } = &self.heard;
+        } = &self.to_engine;
         [
             ("votes", votes),
             ("batches", batches),
@@ -262,17 +262,17 @@ impl Peers {
     /// Returns the keys of the validators that are currently connected.
     pub(crate) fn connected(&self) -> Vec<PublicKey> {
         let links = lock(&self.links);
-        let members = links.values().filter(|reached| reached.addresses.is_some());
-        let live = members.filter(|reached| reached.link.connection().is_some());
-        live.map(|reached| reached.link.key).collect()
+        let members = links.values().filter(|peer| peer.addresses.is_some());
+        let live = members.filter(|peer| peer.link.connection().is_some());
+        live.map(|peer| peer.link.key).collect()
     }
 
     /// Returns the measurements of the connection to each validator.
     pub(crate) fn links(&self) -> Vec<LinkView> {
-        let view = |reached: &PeerLink| LinkView {
-            key: Hex(reached.link.key),
-            age_ms: reached.link.created.elapsed().as_millis() as u64,
-            path: reached
+        let view = |peer: &PeerLink| LinkView {
+            key: Hex(peer.link.key),
+            age_ms: peer.link.created.elapsed().as_millis() as u64,
+            path: peer
                 .link
                 .connection()
                 .as_ref()
@@ -280,7 +280,7 @@ impl Peers {
         };
         lock(&self.links)
             .values()
-            .filter(|reached| reached.addresses.is_some())
+            .filter(|peer| peer.addresses.is_some())
             .map(view)
             .collect()
     }
@@ -290,15 +290,16 @@ impl Peers {
         let links = lock(&self.links);
         links
             .values()
-            .filter(|reached| reached.addresses.is_none())
-            .map(|reached| reached.link.key)
+            .filter(|peer| peer.addresses.is_none())
+            .map(|peer| peer.link.key)
             .collect()
     }
 
     fn new_link(&self, key: PublicKey, queue_bytes: usize) -> Link {
         Link::new(
             key,
-            (self.handles.batches.clone(), self.handles.workers.clone()),
+            self.handles.batches.clone(),
+            self.handles.workers.clone(),
             queue_bytes,
         )
     }
@@ -307,13 +308,10 @@ impl Peers {
     fn each_link(&self, to: To, mut with: impl FnMut(&Link)) {
         let links = lock(&self.links);
         match to {
-            To::One(key) => links
-                .get(&key)
-                .iter()
-                .for_each(|reached| with(&reached.link)),
+            To::One(key) => links.get(&key).iter().for_each(|peer| with(&peer.link)),
             To::All => {
-                let members = links.values().filter(|reached| reached.addresses.is_some());
-                members.for_each(|reached| with(&reached.link));
+                let members = links.values().filter(|peer| peer.addresses.is_some());
+                members.for_each(|peer| with(&peer.link));
             }
         }
     }
@@ -326,8 +324,8 @@ impl Peers {
     /// Sends a message to all connected followers.
     pub(crate) fn send_to_followers(&self, message: &Outgoing) {
         let links = lock(&self.links);
-        let followers = links.values().filter(|reached| reached.addresses.is_none());
-        followers.for_each(|reached| reached.link.push(message.clone()));
+        let followers = links.values().filter(|peer| peer.addresses.is_none());
+        followers.for_each(|peer| peer.link.push(message.clone()));
     }
 
     /// Queues a stored batch for sending, and returns for how many peers it was queued. A peer for which it
@@ -351,7 +349,7 @@ impl Peers {
     ) -> Result<Response, String> {
         let connection = lock(&self.links)
             .get(peer)
-            .and_then(|reached| reached.link.connection());
+            .and_then(|entry| entry.link.connection());
         let connection = connection.ok_or("not connected")?;
 
         let asked = async {
@@ -366,7 +364,7 @@ impl Peers {
     /// Accepts and serves incoming connections until the endpoint is closed.
     pub(crate) async fn serve(self: Arc<Self>) {
         while let Some(incoming) = self.socket.udp.main.accept().await {
-            let Some((incoming, introducing)) = admit(incoming, &self.introductions) else {
+            let Some((incoming, handshake_slot)) = admit(incoming, &self.handshake_slots) else {
                 continue;
             };
 
@@ -379,10 +377,10 @@ impl Peers {
                     return;
                 };
 
-                let introduced = this.own.accept(&connection).await;
-                drop(introducing);
-                match introduced {
-                    Ok(peer) => this.read_from(&connection, peer).await,
+                let handshake = this.own.accept(&connection).await;
+                drop(handshake_slot);
+                match handshake {
+                    Ok(peer) => this.serve_connection(&connection, peer).await,
                     Err(why) => {
                         tracing::debug!(
                             name: "a_peer_is_refused",
@@ -407,7 +405,7 @@ impl Peers {
     fn is_member(&self, key: &PublicKey) -> bool {
         lock(&self.links)
             .get(key)
-            .is_some_and(|reached| reached.addresses.is_some())
+            .is_some_and(|peer| peer.addresses.is_some())
     }
 
     /// Waits until a peer joins or leaves the set of dialled validators.

@@ -19,9 +19,10 @@ const RESPONSE_PRIORITY: i32 = -(Class::ALL.len() as i32);
 
 impl Peers {
     /// Reads one request from the stream and writes the response.
-    pub(super) async fn answer(
+    pub(super) async fn serve_request(
         &self,
-        (from, address): (&PublicKey, IpAddr),
+        from: &PublicKey,
+        address: IpAddr,
         (mut send, mut receive): (SendStream, RecvStream),
         turn: &Mutex<()>,
     ) {
@@ -99,7 +100,7 @@ impl Peers {
             Some(_) if has_transactions => self.follower_limits.check(response).await,
             Some(address) if is_long => {
                 self.follower_limits
-                    .pace((address, REQUEST_TIMEOUT), response)
+                    .pace(address, REQUEST_TIMEOUT, response)
                     .await
             }
             _ => response.await,

@@ -48,7 +48,7 @@ impl MessageRules {
     }
 
     /// Sets the maximum number of batches in a proposal, and the maximum size of a batch.
-    pub(crate) fn allow_batches(&self, count: usize, bytes: usize) {
+    pub(crate) fn set_batch_limits(&self, count: usize, bytes: usize) {
         self.max_batches.store(count, Ordering::Relaxed);
         self.max_batch_bytes.store(bytes, Ordering::Relaxed);
     }

@@ -18,16 +18,16 @@ use super::wire::Class;
 const ALPN: &[u8] = b"wmall-chain/1";
 pub(super) const SERVER_NAME: &str = "validator";
 /// Idle timeout, after which a connection counts as dead.
-const IDLE: Duration = Duration::from_secs(4);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent request streams that a peer may open on one connection.
 const MAX_REQUEST_STREAMS: u32 = 16;
 
 /// A certificate verifier that accepts any certificate.
 #[derive(Debug)]
-struct Any;
+struct AcceptAnyCertificate;
 
-impl ServerCertVerifier for Any {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -76,7 +76,7 @@ pub(super) fn transport(send: u32, receive: u32) -> TransportConfig {
         .stream_receive_window(VarInt::from_u32(receive))
         .datagram_receive_buffer_size(None)
         .keep_alive_interval(Some(KEEP_ALIVE))
-        .max_idle_timeout(IdleTimeout::try_from(IDLE).ok());
+        .max_idle_timeout(IdleTimeout::try_from(IDLE_TIMEOUT).ok());
     config
 }
 
@@ -105,7 +105,7 @@ pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
     let client = client.with_protocol_versions(tls13).map_err(text)?;
     let client = client
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Any));
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate));
     let mut client = client.with_no_client_auth();
     client.alpn_protocols = vec![ALPN.to_vec()];
 

@@ -22,7 +22,7 @@ const LONGEST_HOLD: Duration = Duration::from_secs(2);
 
 /// Kinds of message for which a peer needs only the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+enum ReplaceableKind {
     ViewChange,
     NewView,
     Negotiated,
@@ -33,33 +33,33 @@ enum Kind {
 #[derive(Debug, Clone)]
 pub(crate) struct Outgoing {
     bytes: Bytes,
-    /// Kind and hash, used for deduplication. Set only for a large message that has a `Kind`.
-    name: Option<(Kind, blake3::Hash)>,
+    /// Kind and hash, used for deduplication. Set only for a large message that has a `ReplaceableKind`.
+    dedup_key: Option<(ReplaceableKind, blake3::Hash)>,
 }
 
 impl Outgoing {
-    fn new(bytes: Vec<u8>, kind: Option<Kind>) -> Self {
+    fn new(bytes: Vec<u8>, kind: Option<ReplaceableKind>) -> Self {
         let name = kind
             .filter(|_| bytes.len() > MAX_SMALL_MESSAGE)
             .map(|kind| (kind, blake3::hash(&bytes)));
         Self {
             bytes: bytes.into(),
-            name,
+            dedup_key: name,
         }
     }
 
-    fn kind(&self) -> Option<Kind> {
-        self.name.map(|(kind, _)| kind)
+    fn kind(&self) -> Option<ReplaceableKind> {
+        self.dedup_key.map(|(kind, _)| kind)
     }
 }
 
 impl From<&Message> for Outgoing {
     fn from(message: &Message) -> Self {
         let kind = match message {
-            Message::ViewChange(_) => Some(Kind::ViewChange),
-            Message::NewView(_) => Some(Kind::NewView),
-            Message::Negotiated { .. } => Some(Kind::Negotiated),
-            Message::Pqc(_) => Some(Kind::Pqc),
+            Message::ViewChange(_) => Some(ReplaceableKind::ViewChange),
+            Message::NewView(_) => Some(ReplaceableKind::NewView),
+            Message::Negotiated { .. } => Some(ReplaceableKind::Negotiated),
+            Message::Pqc(_) => Some(ReplaceableKind::Pqc),
             _ => None,
         };
         Self::new(message.encode(), kind)
@@ -67,7 +67,7 @@ impl From<&Message> for Outgoing {
 }
 
 /// The last large message of one kind that was sent.
-struct Sent {
+struct SentMessage {
     hash: blake3::Hash,
     at: Instant,
     hold: Duration,
@@ -79,7 +79,7 @@ pub(super) struct VoteQueue {
     bytes: usize,
     /// Maximum total size of the queued messages, in bytes. A single message may exceed it.
     max_bytes: usize,
-    sent: BTreeMap<Kind, Sent>,
+    sent: BTreeMap<ReplaceableKind, SentMessage>,
 }
 
 impl VoteQueue {
@@ -121,13 +121,13 @@ impl VoteQueue {
     /// Returns the next message to send, and marks a large one as in flight.
     pub(super) fn pop(&mut self, now: Instant) -> Option<Bytes> {
         let message = self.take_oldest()?;
-        if let Some((kind, hash)) = message.name {
+        if let Some((kind, hash)) = message.dedup_key {
             let hold = self
                 .sent_before(&message)
                 .map_or(FIRST_HOLD, |sent| LONGEST_HOLD.min(2 * sent.hold));
             self.sent.insert(
                 kind,
-                Sent {
+                SentMessage {
                     hash,
                     at: now,
                     hold,
@@ -143,8 +143,8 @@ impl VoteQueue {
         self.sent.clear();
     }
 
-    fn sent_before(&self, message: &Outgoing) -> Option<&Sent> {
-        let (kind, hash) = message.name?;
+    fn sent_before(&self, message: &Outgoing) -> Option<&SentMessage> {
+        let (kind, hash) = message.dedup_key?;
         self.sent.get(&kind).filter(|sent| sent.hash == hash)
     }
 
@@ -159,7 +159,7 @@ impl VoteQueue {
 mod tests {
     use super::*;
 
-    fn long(byte: u8, kind: Kind) -> Outgoing {
+    fn long(byte: u8, kind: ReplaceableKind) -> Outgoing {
         Outgoing::new(
             vec![byte; MAX_SMALL_MESSAGE + usize::from(byte)],
             Some(kind),
@@ -171,7 +171,7 @@ mod tests {
     }
 
     /// Pushes these messages, drains the queue, and returns the first byte of each message that came out.
-    fn sent(queue: &mut VoteQueue, messages: &[Outgoing], now: Instant) -> Vec<u8> {
+    fn push_and_drain(queue: &mut VoteQueue, messages: &[Outgoing], now: Instant) -> Vec<u8> {
         messages
             .iter()
             .for_each(|message| queue.push(message.clone(), now));
@@ -183,18 +183,18 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_peer_gets_the_newest_long_message_of_each_kind_and_every_vote() {
-        let pqc = |byte| long(byte, Kind::Pqc);
+    fn large_message_replaces_queued_one_of_its_kind() {
+        let pqc = |byte| long(byte, ReplaceableKind::Pqc);
         let messages = [
             plain(1, 5),
             pqc(2),
             plain(3, 5),
-            long(4, Kind::NewView),
+            long(4, ReplaceableKind::NewView),
             pqc(5),
             pqc(6),
         ];
         assert_eq!(
-            sent(
+            push_and_drain(
                 &mut VoteQueue::new(3 * MAX_SMALL_MESSAGE),
                 &messages,
                 Instant::now()
@@ -204,35 +204,45 @@ mod tests {
     }
 
     #[test]
-    fn identical_large_message_is_delayed_but_a_new_one_is_not() {
+    fn only_identical_large_messages_are_delayed() {
         let mut queue = VoteQueue::new(3 * MAX_SMALL_MESSAGE);
         let start = Instant::now();
         let at = |second| start + Duration::from_secs(second);
-        let wish = |byte| [long(byte, Kind::ViewChange)];
+        let view_change = |byte| [long(byte, ReplaceableKind::ViewChange)];
 
-        let is_sent = |second: &u64| sent(&mut queue, &wish(1), at(*second)) == [1];
+        let is_sent =
+            |second: &u64| push_and_drain(&mut queue, &view_change(1), at(*second)) == [1];
         assert_eq!((0..8).filter(is_sent).collect::<Vec<_>>(), [0, 1, 3, 5, 7]);
-        assert_eq!(sent(&mut queue, &wish(2), at(7)), [2]);
+        assert_eq!(push_and_drain(&mut queue, &view_change(2), at(7)), [2]);
 
         queue.forget_sent();
         assert_eq!(
-            sent(&mut queue, &wish(2), at(7)),
+            push_and_drain(&mut queue, &view_change(2), at(7)),
             [2],
             "a new connection has brought nothing yet"
         );
 
-        let short = Outgoing::new(vec![3; MAX_SMALL_MESSAGE], Some(Kind::ViewChange));
-        assert_eq!(sent(&mut queue, &[short.clone(), short], at(7)), [3, 3]);
+        let short = Outgoing::new(
+            vec![3; MAX_SMALL_MESSAGE],
+            Some(ReplaceableKind::ViewChange),
+        );
+        assert_eq!(
+            push_and_drain(&mut queue, &[short.clone(), short], at(7)),
+            [3, 3]
+        );
     }
 
     #[test]
-    fn the_oldest_go_from_a_full_queue_and_one_message_always_fits() {
+    fn full_queue_drops_oldest_but_keeps_one_message() {
         let mut queue = VoteQueue::new(10);
         let now = Instant::now();
         assert_eq!(
-            sent(&mut queue, &[plain(1, 5), plain(2, 5), plain(3, 5)], now),
+            push_and_drain(&mut queue, &[plain(1, 5), plain(2, 5), plain(3, 5)], now),
             [2, 3]
         );
-        assert_eq!(sent(&mut queue, &[plain(1, 5), plain(2, 99)], now), [2]);
+        assert_eq!(
+            push_and_drain(&mut queue, &[plain(1, 5), plain(2, 99)], now),
+            [2]
+        );
     }
 }

@@ -46,7 +46,7 @@ pub(super) enum Class {
 impl Class {
     pub(super) const ALL: [Self; 2] = [Self::Votes, Self::Batches];
 
-    pub(super) fn of(byte: u8) -> Option<Self> {
+    pub(super) fn from_byte(byte: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|class| *class as u8 == byte)
     }
 }
@@ -161,7 +161,8 @@ pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Ve
 /// Reads a message, with the size limit of its class. Followers may send only small messages.
 pub(super) async fn read_message(
     stream: &mut RecvStream,
-    (class, has_seat): (Class, bool),
+    class: Class,
+    has_seat: bool,
 ) -> Result<Vec<u8>, FrameError> {
     let max = match class {
         _ if !has_seat => MAX_FOLLOWER_MESSAGE,

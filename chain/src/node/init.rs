@@ -17,7 +17,7 @@ use crate::config::Config;
 use crate::error::RunError;
 use crate::storage::vote_log::DIRECTORY;
 
-const BORN: &str = "born.json";
+const INIT_RECORD_FILE: &str = "born.json";
 
 /// Options for initialising a validator's data directory.
 #[derive(Debug, Clone, Copy, Default)]
@@ -61,7 +61,7 @@ pub(crate) struct InitRecord {
     closed: bool,
 }
 
-fn at(path: &Path) -> impl FnOnce(std::io::Error) -> InitError + '_ {
+fn io_error_at(path: &Path) -> impl FnOnce(std::io::Error) -> InitError + '_ {
     |source| InitError::Io {
         path: path.display().to_string(),
         source,
@@ -76,35 +76,35 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
         return Err(InitError::Exists(directory.display().to_string()));
     }
 
-    fs::create_dir_all(directory).map_err(at(directory))?;
+    fs::create_dir_all(directory).map_err(io_error_at(directory))?;
     let fresh = !key_path.exists();
     let key = if fresh {
-        let key = KeyFile::generate().map_err(at(key_path))?;
+        let key = KeyFile::generate().map_err(io_error_at(key_path))?;
         key.save(key_path)?;
         key
     } else {
         KeyFile::load(key_path)?
     };
 
-    move_vote_log_aside(directory).map_err(at(directory))?;
+    move_vote_log_aside(directory).map_err(io_error_at(directory))?;
 
     let was_closed = || {
         Some(
-            serde_json::from_slice::<InitRecord>(&fs::read(directory.join(BORN)).ok()?)
+            serde_json::from_slice::<InitRecord>(&fs::read(directory.join(INIT_RECORD_FILE)).ok()?)
                 .ok()?
                 .closed,
         )
     };
     let closed = (fresh && config.raw.followers.is_none()) || was_closed() == Some(true);
-    let born = InitRecord {
+    let record = InitRecord {
         version: 1,
         key: Hex(key.public()),
         chain: None,
         fresh,
         closed,
     };
-    born.write(directory).map_err(at(directory))?;
-    Ok(born.key)
+    record.write(directory).map_err(io_error_at(directory))?;
+    Ok(record.key)
 }
 
 /// Moves the vote log to `votes.former` for later inspection, replacing any log that is already there.
@@ -124,33 +124,39 @@ pub(crate) fn move_vote_log_aside(directory: &Path) -> std::io::Result<()> {
 
 impl InitRecord {
     fn write(&self, directory: &Path) -> std::io::Result<()> {
-        write_durably(directory, BORN, &serde_json::to_vec_pretty(self)?, 0o644)
+        write_durably(
+            directory,
+            INIT_RECORD_FILE,
+            &serde_json::to_vec_pretty(self)?,
+            0o644,
+        )
     }
 
     pub(crate) fn exists(directory: &Path) -> bool {
-        directory.join(BORN).exists()
+        directory.join(INIT_RECORD_FILE).exists()
     }
 
     /// Reads a data directory's identity record. Fails if it belongs to another key or chain.
     pub(crate) fn read(directory: &Path, key: &KeyFile, chain: &ChainId) -> Result<Self, RunError> {
         let shown = directory.display();
-        let text = fs::read(directory.join(BORN)).map_err(|e| {
+        let text = fs::read(directory.join(INIT_RECORD_FILE)).map_err(|e| {
             RunError::Folders(format!("{shown} is not a validator's data directory: {e}"))
         })?;
-        let born: Self = serde_json::from_slice(&text)
-            .map_err(|e| RunError::Folders(format!("cannot parse {shown}/{BORN}: {e}")))?;
+        let record: Self = serde_json::from_slice(&text).map_err(|e| {
+            RunError::Folders(format!("cannot parse {shown}/{INIT_RECORD_FILE}: {e}"))
+        })?;
 
-        if born.key != Hex(key.public()) {
+        if record.key != Hex(key.public()) {
             return Err(RunError::Folders(format!(
                 "{shown} belongs to a different validator, with key {}",
-                born.key
+                record.key
             )));
         }
-        match born.chain {
+        match record.chain {
             Some(known) if known != Hex::from(chain.0) => Err(RunError::Folders(format!(
                 "{shown} belongs to chain {known}, but the genesis is for a different chain"
             ))),
-            _ => Ok(born),
+            _ => Ok(record),
         }
     }
 
@@ -177,7 +183,11 @@ impl InitRecord {
 
     /// Records a start on this chain, after which the key may have voted. Returns whether the key was new
     /// until now.
-    pub(crate) fn begin(&mut self, directory: &Path, chain: &ChainId) -> Result<bool, RunError> {
+    pub(crate) fn record_start(
+        &mut self,
+        directory: &Path,
+        chain: &ChainId,
+    ) -> Result<bool, RunError> {
         self.chain = Some(chain.0.into());
         let fresh = std::mem::take(&mut self.fresh);
         let failed = |e| RunError::Folders(format!("{}: {e}", directory.display()));

@@ -23,7 +23,7 @@ pub(crate) async fn monitor(api: Api) {
 
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let status = api.view();
+        let status = api.status_view();
 
         let is_full = status.disk.is_some_and(|disk| disk.full);
         let is_waiting = api.wants_block() && !is_full && status.seat.is_some();

@@ -12,10 +12,10 @@ use crate::rpc::Api;
 pub(crate) const ROLE: &str = "validator";
 
 /// Computes a gauge's value from the validator's status.
-type Reading = fn(&StatusView) -> u64;
+type GaugeValueFn = fn(&StatusView) -> u64;
 
 /// Gauges derived from the validator's status: name, help text and value.
-const GAUGES: [(&str, &str, Reading); 23] = [
+const GAUGES: [(&str, &str, GaugeValueFn); 23] = [
     (
         "wmall_chain_height",
         "Height of the last executed block.",
@@ -140,10 +140,10 @@ const GAUGES: [(&str, &str, Reading); 23] = [
 /// The validator's implementation of the operations endpoint.
 pub(crate) struct ValidatorOps {
     api: Api,
-    gauges: Vec<(IntGauge, Reading)>,
-    clock: Gauge,
-    ahead: Gauge,
-    wanted: IntGauge,
+    gauges: Vec<(IntGauge, GaugeValueFn)>,
+    clock_offset: Gauge,
+    ahead_of_primary: Gauge,
+    block_wanted: IntGauge,
     server: ServerMetrics,
     /// Client configuration for the archive's store, used to report when its certificate expires.
     store: Option<ClientConfig>,
@@ -161,16 +161,16 @@ impl ValidatorOps {
         Ok(Self {
             api,
             gauges: gauges.collect::<Result<_, MetricsError>>()?,
-            clock: metrics.ratio(
+            clock_offset: metrics.ratio(
                 "wmall_chain_clock_off_seconds",
                 "Absolute difference between the validator's internal clock and the wall clock.",
             )?,
-            ahead: metrics.ratio(
+            ahead_of_primary: metrics.ratio(
                 "wmall_chain_clock_ahead_of_primary_seconds",
                 "How far the validator's clock is ahead of the primary's, from recent proposals. \
                      Negative if behind.",
             )?,
-            wanted: metrics.gauge(
+            block_wanted: metrics.gauge(
                 "wmall_chain_block_wanted",
                 "1 if executable transactions are waiting for a block.",
             )?,
@@ -186,7 +186,7 @@ impl Ops for ValidatorOps {
     }
 
     fn readiness(&self) -> Readiness {
-        let status = self.api.view();
+        let status = self.api.status_view();
         let degraded = match status.state.as_str() {
             state if !matches!(state, "active" | "waiting" | "changing" | "watching") => {
                 return Readiness::NotReady(format!("the validator's state is `{state}`"));
@@ -216,14 +216,16 @@ impl Ops for ValidatorOps {
     }
 
     fn refresh(&self) -> Option<&Metrics> {
-        let status = self.api.view();
+        let status = self.api.status_view();
         for (gauge, value) in &self.gauges {
             set(gauge, value(&status));
         }
 
-        self.wanted.set(self.api.wants_block().into());
-        self.ahead.set(status.clock_ahead_ms as f64 / 1e3);
-        self.clock.set(self.api.clock_off_by_ms() as f64 / 1e3);
+        self.block_wanted.set(self.api.wants_block().into());
+        self.ahead_of_primary
+            .set(status.clock_ahead_ms as f64 / 1e3);
+        self.clock_offset
+            .set(self.api.clock_off_by_ms() as f64 / 1e3);
 
         // The validator needs this certificate to reach the store. An unreadable one is reported as expired.
         let certificate = self

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::archive::{ArchiveContext, ArchiveStatus};
 use crate::clock::Clock;
-use crate::execution::{Executor, Extender, RecentBlocks};
+use crate::execution::{ChainExtender, Executor, RecentBlocks};
 use crate::index::Index;
 use crate::mempool::Mempool;
 use crate::network::{MessageRules, NetworkHandles, Peers};
@@ -14,7 +14,7 @@ use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::{BlockReader, PrunedBlocks};
 use crate::storage::snapshots::OpeningState;
-use crate::sync::{Server, SyncStatus, Syncer};
+use crate::sync::{PeerRequestHandler, SyncStatus, Syncer};
 use crate::workers::Workers;
 
 /// The components that exist once the data directory is open. Only start-up code and tests see all of them.
@@ -36,8 +36,8 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    pub(crate) fn extender(&self) -> Extender {
-        Extender {
+    pub(crate) fn extender(&self) -> ChainExtender {
+        ChainExtender {
             ledger: self.ledger.clone(),
             mempool: self.mempool.clone(),
             recent: self.recent.clone(),
@@ -45,7 +45,7 @@ impl Parts {
     }
 
     pub(crate) fn network(&self) -> NetworkHandles {
-        let server = Server {
+        let server = PeerRequestHandler {
             mempool: self.mempool.clone(),
             ledger: self.ledger.clone(),
             consensus: self.consensus.clone(),

@@ -11,7 +11,7 @@ use wmall_chain_api::{GenesisFiles, KeyFile};
 use wmall_ledger::Reader;
 use wmall_runtime::FolderLock;
 
-use super::start::{Opened, open, real_disks};
+use super::start::{OpenedDataDir, open, real_disks};
 use crate::config::Config;
 use crate::error::RunError;
 
@@ -26,7 +26,7 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let _lock = FolderLock::acquire(directory)?;
     let key = KeyFile::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
-    let Opened {
+    let OpenedDataDir {
         parts, mut votes, ..
     } = open(config, &real_disks(directory), &key, &genesis)?;
 
@@ -44,7 +44,7 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let accepted = seats
         .next
         .filter(|_| seats.epoch == votes.durable().set.epoch());
-    let own = accepted.and_then(|next| {
+    let own_rejoin = accepted.and_then(|next| {
         next.rejoined
             .into_iter()
             .find(|(who, _)| *who == key.public())
@@ -69,5 +69,5 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
         RunError::Resume(format!("cannot sync {}: {error}", directory.display()))
     })?;
 
-    votes.discard_votes(own.map(|(_, nonce)| nonce))
+    votes.discard_votes(own_rejoin.map(|(_, nonce)| nonce))
 }

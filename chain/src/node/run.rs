@@ -16,10 +16,10 @@ use super::check::archive_store;
 use super::monitor::monitor;
 use super::ops::{ROLE, ValidatorOps};
 use super::parts::Parts;
-use super::snapshot::answers;
-use super::start::{Disks, Opened, open, real_disks};
+use super::snapshot::control_handler;
+use super::start::{Disks, OpenedDataDir, open, real_disks};
 use crate::archive::{
-    ArchiveReader, ArchiveSettings, Catalog, archive, archive_snapshots, outgrown,
+    ArchiveReader, ArchiveSettings, Catalog, archive, archive_snapshots, wait_for_unsupported_level,
 };
 use crate::config::{Config, FollowersConfig};
 use crate::consensus::{Engine, EngineMetrics, EngineParts, Events, LocalEvent};
@@ -29,7 +29,7 @@ use crate::index::{refill_index, update_index};
 use crate::network::{Followers, Peers, queues};
 use crate::rpc;
 use crate::storage::reader::BlockReader;
-use crate::sync::Recovery;
+use crate::sync::ArchiveRecovery;
 
 /// Runs a validator until shutdown is requested or a fatal error occurs.
 ///
@@ -40,12 +40,12 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
 }
 
 /// Runs a validator with its logs on the given `disks`. Tests and benchmarks receive its components through
-/// `inside`.
+/// `parts_sender`.
 pub(crate) async fn run_on(
     config: Config,
     disks: Disks,
     shutdown: Shutdown,
-    inside: oneshot::Sender<Weak<Parts>>,
+    parts_sender: oneshot::Sender<Weak<Parts>>,
 ) -> Result<(), RunError> {
     let key = KeyFile::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
@@ -60,16 +60,16 @@ pub(crate) async fn run_on(
     let settings = config.clone();
     // Opening may replay many blocks, so it runs on a blocking thread.
     let opened = wmall_tasks::blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
-    let Opened {
+    let OpenedDataDir {
         parts,
         votes,
         config: parameters,
         is_closed,
     } = opened.map_err(|_| RunError::Ended("the task that opens the data directory"))??;
-    let _ = inside.send(Arc::downgrade(&parts));
+    let _ = parts_sender.send(Arc::downgrade(&parts));
 
     let (own, own_events) = mpsc::unbounded_channel();
-    let (to_engine, heard) = queues();
+    let (to_engine, inbox) = queues();
     let address = config.raw.listen;
     let chain = parts.ledger.chain;
     let followers = followers(&config, is_closed, &parts);
@@ -102,7 +102,7 @@ pub(crate) async fn run_on(
     let ops = ValidatorOps::new(api.clone(), &metrics, store.as_ref())?;
     let engine_metrics = EngineMetrics::new(&metrics)?;
     let telemetry = Telemetry::new(ops, metrics);
-    api.show(&telemetry);
+    api.attach_telemetry(&telemetry);
     telemetry
         .clone()
         .serve(config.raw.ops.clone(), shutdown.clone())
@@ -113,8 +113,8 @@ pub(crate) async fn run_on(
 
     let serving = wmall_tasks::spawn(peers.clone().serve());
     let mut tasks = tokio::task::JoinSet::new();
-    tasks.spawn_boxed(control.serve(answers(executor.clone())));
-    let outgrown = outgrown(store.clone(), &name);
+    tasks.spawn_boxed(control.serve(control_handler(executor.clone())));
+    let outgrown = wait_for_unsupported_level(store.clone(), &name);
 
     // Without an archive, the closure drops `found`, which lets consensus start.
     let (found, newer_certificates) = oneshot::channel();
@@ -128,7 +128,7 @@ pub(crate) async fn run_on(
             let index = parts.index.clone();
             let settings = ArchiveSettings {
                 rule,
-                time,
+                genesis_time: time,
                 store,
                 peers,
                 clock,
@@ -154,14 +154,14 @@ pub(crate) async fn run_on(
         executor,
         peers: peers.clone(),
         recovery,
-        own,
+        local_events: own,
         advertise: config.raw.advertise.as_ref().map(ToString::to_string),
         moved: config.raw.moved.clone(),
         metrics: engine_metrics,
     };
     let events = Events {
-        own: own_events,
-        heard,
+        local: own_events,
+        inbound: inbox,
         newer_certificates,
     };
 
@@ -227,8 +227,8 @@ fn start_archive(
     own: mpsc::UnboundedSender<LocalEvent>,
     settings: ArchiveSettings,
     tasks: &mut tokio::task::JoinSet<()>,
-) -> Arc<Recovery> {
-    let recovery = Recovery::new((settings.rule, settings.store.clone()), &parts.ledger);
+) -> Arc<ArchiveRecovery> {
+    let recovery = ArchiveRecovery::new((settings.rule, settings.store.clone()), &parts.ledger);
     // A send fails only if the engine has stopped.
     let notify = Arc::new(move |event| drop(own.send(LocalEvent::Archive(event))));
     tasks.spawn_boxed(archive_snapshots(

@@ -17,7 +17,7 @@ use crate::storage::snapshots::take;
 /// The command that is sent over the control socket.
 const SNAPSHOT: &str = "snapshot";
 /// Timeout for the command. A state may have hundreds of millions of accounts.
-const LIMIT: Duration = Duration::from_secs(6 * 3600);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
 /// Takes a snapshot of the latest certified state, stores it in the validator's data directory, and returns
 /// its height.
@@ -26,7 +26,7 @@ const LIMIT: Duration = Duration::from_secs(6 * 3600);
 /// respond within six hours.
 pub fn take_snapshot(config: &Config) -> Result<Sequence, RunError> {
     let refused = |why: &dyn std::fmt::Display| RunError::Snapshot(why.to_string());
-    match command(&config.raw.data_dir, SNAPSHOT, LIMIT) {
+    match command(&config.raw.data_dir, SNAPSHOT, SNAPSHOT_TIMEOUT) {
         Ok(height) => height.parse().map(Sequence).map_err(|why| refused(&why)),
         Err(ControlError::NotRunning(_)) => take_stopped(config),
         Err(why) => Err(refused(&why)),
@@ -59,7 +59,9 @@ fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
 }
 
 /// Returns the handler for operators' commands on the control socket.
-pub(crate) fn answers(executor: Executor) -> impl Fn(String) -> Answering + Send + Sync + 'static {
+pub(crate) fn control_handler(
+    executor: Executor,
+) -> impl Fn(String) -> Answering + Send + Sync + 'static {
     move |line| {
         let executor = executor.clone();
         Box::pin(async move {

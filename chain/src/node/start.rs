@@ -17,9 +17,9 @@ use super::init::{InitRecord, move_vote_log_aside};
 use super::parts::Parts;
 use crate::clock::Clock;
 use crate::config::Config;
-use crate::consensus::adopt;
+use crate::consensus::adopt_stable_checkpoint;
 use crate::error::RunError;
-use crate::execution::Extender;
+use crate::execution::ChainExtender;
 use crate::index::Index;
 use crate::mempool::Mempool;
 use crate::network::MessageRules;
@@ -29,18 +29,18 @@ use crate::storage::block_log::{BlockLog, log_error};
 use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::OpeningState;
-use crate::storage::snapshots::{Inherited, Snapshots};
+use crate::storage::snapshots::{InheritedSnapshot, Snapshots};
 use crate::storage::stable::Head;
 use crate::storage::state::LedgerState;
-use crate::storage::vote_log::{self, Held, VoteLog};
+use crate::storage::vote_log::{self, LogContents, VoteLog};
 
 /// Limits on the recent blocks, by count and by bytes, that are read at startup so that their transactions
 /// can be looked up.
-const RECALLED_BLOCKS: usize = 1000;
-const RECALLED_BYTES: usize = 64 << 20;
+const MAX_RECENT_BLOCKS: usize = 1000;
+const MAX_RECENT_BYTES: usize = 64 << 20;
 
 /// The result of opening a validator's data directory.
-pub(crate) struct Opened {
+pub(crate) struct OpenedDataDir {
     pub(crate) parts: Arc<Parts>,
     pub(crate) votes: VoteLog,
     /// Consensus configuration from the current chain parameters.
@@ -75,11 +75,11 @@ pub(crate) fn open(
     disks: &Disks,
     key: &KeyFile,
     genesis: &Genesis,
-) -> Result<Opened, RunError> {
+) -> Result<OpenedDataDir, RunError> {
     let disk = |log| disks(log).map_err(|e| log_error(log, e.into()));
     let directory = &config.raw.data_dir;
     let chain = genesis.id();
-    let mut born = InitRecord::read(directory, key, &chain)?;
+    let mut init_record = InitRecord::read(directory, key, &chain)?;
 
     let keys = genesis
         .validators
@@ -88,14 +88,14 @@ pub(crate) fn open(
         .collect();
     let first = ValidatorSet::new(Epoch(0), keys).map_err(wmall_ledger::BadGenesis::from);
     let first = first.map_err(wmall_chain_api::GenesisError::from)?;
-    let (mut votes, is_empty) = open_votes(directory, &disk, (&chain, &born), &first)?;
-    if is_empty && born.is_fresh() {
+    let (mut votes, is_empty) = open_votes(directory, &disk, &chain, &init_record, &first)?;
+    if is_empty && init_record.is_fresh() {
         // Write a first record. Otherwise a restart before the first vote would find an empty log
         // and treat it as lost.
         votes.append_and_wait(&[Record::Archived(Sequence(0))])?;
     }
 
-    let fresh = born.begin(directory, &chain)?;
+    let fresh = init_record.record_start(directory, &chain)?;
     if is_empty && !fresh {
         tracing::warn!(
             name: "this_validator_does_not_know_its_old_votes_it_stays_silent_until_it_has_rejoined",
@@ -112,7 +112,7 @@ pub(crate) fn open(
     let blocks = BlockLog::open(directory, disk("blocks")?, &chain, history)?;
     let batches = Arc::new(BatchLog::open(disk("batches")?, &chain)?);
 
-    let inherited = Inherited::find(genesis, &config.raw.genesis);
+    let inherited = InheritedSnapshot::find(genesis, &config.raw.genesis);
     let inherited = inherited.map_err(|e| RunError::Folders(e.to_string()))?;
     let sections = if genesis.protocol() > 1 {
         GenesisFiles::new(&config.raw.genesis).sections()?
@@ -121,11 +121,13 @@ pub(crate) fn open(
     };
     let state = open_state(
         directory,
-        ((genesis, &sections), inherited.as_ref()),
-        (votes.durable(), &snapshots),
+        (genesis, &sections),
+        inherited.as_ref(),
+        votes.durable(),
+        &snapshots,
         &blocks,
     )?;
-    adopt(&mut votes, &state)?;
+    adopt_stable_checkpoint(&mut votes, &state)?;
 
     let head = state.head();
     // After a crash during a restore, the state may be at a snapshot that the block log does not reach yet.
@@ -172,14 +174,14 @@ pub(crate) fn open(
         clock.clone(),
     );
 
-    let extender = Extender {
+    let extender = ChainExtender {
         ledger,
         mempool: Arc::new(mempool),
         recent: Arc::default(),
     };
     load_recent_receipts(&extender.ledger, &extender.mempool);
     replay(&extender, durable)?;
-    let Extender {
+    let ChainExtender {
         ledger,
         mempool,
         recent,
@@ -209,11 +211,11 @@ pub(crate) fn open(
             .map(|inherited| Arc::new(OpeningState::new(inherited, genesis.clone(), sections))),
     };
 
-    Ok(Opened {
+    Ok(OpenedDataDir {
         parts: Arc::new(parts),
         votes,
         config: parameters.config(),
-        is_closed: born.is_closed(),
+        is_closed: init_record.is_closed(),
     })
 }
 
@@ -240,10 +242,11 @@ fn open_channel(
 fn open_votes(
     directory: &Path,
     disk: &dyn Fn(&'static str) -> Result<Arc<dyn Disk>, RunError>,
-    (chain, born): (&ChainId, &InitRecord),
+    chain: &ChainId,
+    init_record: &InitRecord,
     first: &ValidatorSet,
 ) -> Result<(VoteLog, bool), RunError> {
-    let open = || VoteLog::open(disk(vote_log::DIRECTORY)?, (chain, born.key()), first);
+    let open = || VoteLog::open(disk(vote_log::DIRECTORY)?, chain, init_record.key(), first);
     match open() {
         Err(RunError::Log {
             source: wmall_journal::OpenError::Corrupt { position, why },
@@ -251,17 +254,17 @@ fn open_votes(
         }) => {
             tracing::error!(name: "the_log_of_votes_is_damaged", ?position, why, "the vote log is corrupt");
         }
-        Ok((_, Held::Foreign)) => tracing::error!(
+        Ok((_, LogContents::Foreign)) => tracing::error!(
             name: "the_log_of_votes_is_another_validator_s",
             "the vote log belongs to another validator"
         ),
-        Ok((_, Held::Own)) if !born.may_have_votes() => {
+        Ok((_, LogContents::Own)) if !init_record.may_have_votes() => {
             tracing::error!(
                 name: "the_log_of_votes_is_older_than_its_folder_and_may_lack_the_last_ones",
                 "the vote log is older than the data directory, and may lack the latest votes"
             );
         }
-        opened => return opened.map(|(log, held)| (log, held == Held::Nothing)),
+        opened => return opened.map(|(log, held)| (log, held == LogContents::Nothing)),
     }
 
     move_vote_log_aside(directory)
@@ -291,8 +294,10 @@ fn is_local(head: &Head, snapshots: &Snapshots, blocks: &BlockLog) -> bool {
 /// first block in the block log, and is then rebuilt too.
 fn open_state(
     directory: &Path,
-    (genesis, inherited): ((&Genesis, &Sections), Option<&Inherited>),
-    (durable, snapshots): (&Durable, &Snapshots),
+    genesis: (&Genesis, &Sections),
+    inherited: Option<&InheritedSnapshot>,
+    durable: &Durable,
+    snapshots: &Snapshots,
     blocks: &BlockLog,
 ) -> Result<LedgerState, RunError> {
     let path = directory.join("state");
@@ -363,7 +368,7 @@ fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
     let mut bytes = 0;
     let mut height = ledger.state().head().sequence;
 
-    while height > Sequence(0) && recalled.len() < RECALLED_BLOCKS && bytes < RECALLED_BYTES {
+    while height > Sequence(0) && recalled.len() < MAX_RECENT_BLOCKS && bytes < MAX_RECENT_BYTES {
         // This is only a convenience for clients, so an unreadable block does not prevent startup.
         let Ok(Some(block)) = ledger.blocks.read(height) else {
             break;
@@ -380,7 +385,7 @@ fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
 }
 
 /// Replays the block log until the state reaches the stable checkpoint, where consensus starts.
-fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
+fn replay(extender: &ChainExtender, durable: &Durable) -> Result<(), RunError> {
     let ledger = &extender.ledger;
     let low = durable.low();
     loop {
@@ -396,7 +401,7 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
             )));
         };
 
-        extender.conclude(extender.replay_block(block)?)?;
+        extender.finish_block(extender.replay_block(block)?)?;
         if extender.must_flush_state() {
             ledger.state_mut().settle()?;
         }

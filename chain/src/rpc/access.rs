@@ -58,10 +58,10 @@ impl Access {
     /// Authenticates an `authorization` header. Returns the token's name and role,
     /// or `None` if the token is missing or unknown.
     pub(super) async fn admit(&self, authorization: Option<&[u8]>) -> Option<(Source, TokenRole)> {
-        let shown = std::str::from_utf8(authorization?)
+        let token = std::str::from_utf8(authorization?)
             .ok()?
             .strip_prefix("Bearer ")?;
-        let hash = shown.trim().parse::<Token>().ok()?.hash();
+        let hash = token.trim().parse::<Token>().ok()?.hash();
 
         let known = tokio::fs::read(&self.tokens).await;
         let known =

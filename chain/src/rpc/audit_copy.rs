@@ -15,21 +15,21 @@ const DIRECTORY: &str = "audit";
 const PREFIX: &[u8] = b"s";
 /// Memory overhead of one entry in bytes, excluding its value.
 const ENTRY_BYTES: usize = 96;
-const WRITE_BYTES: usize = 32 << 20;
+const WRITE_BATCH_BYTES: usize = 32 << 20;
 /// Maximum bytes that an invariant check may load in one range read.
 const MAX_READ_BYTES: usize = 256 << 20;
 const PAGE: usize = 256;
 /// Free disk space below which copying fails, so that enough remains for a snapshot.
-const MIN_FREE_BYTES: u64 = crate::storage::snapshots::RESERVED + (1 << 30);
+const MIN_FREE_BYTES: u64 = crate::storage::snapshots::RESERVED_BYTES + (1 << 30);
 
 fn failed(why: impl std::fmt::Display) -> StateError {
     StateError(format!("cannot audit the state: {why}"))
 }
 
 /// The copy's directory, which is deleted on drop.
-struct Scratch(PathBuf);
+struct ScratchDirectory(PathBuf);
 
-impl Drop for Scratch {
+impl Drop for ScratchDirectory {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
@@ -39,7 +39,7 @@ pub(super) struct AuditCopy {
     /// Declared before `_directory`, so that the database is closed before its directory is
     /// deleted.
     store: LsmStore,
-    _directory: Scratch,
+    _directory: ScratchDirectory,
     /// The first read error. It is recorded so that it is not reported as a broken invariant.
     pub(super) failure: OnceCell<StateError>,
 }
@@ -47,14 +47,14 @@ pub(super) struct AuditCopy {
 impl AuditCopy {
     /// Deletes the copy left behind by a crash during an audit.
     pub(super) fn remove_stale(data_dir: &Path) {
-        drop(Scratch(data_dir.join(DIRECTORY)));
+        drop(ScratchDirectory(data_dir.join(DIRECTORY)));
     }
 
     pub(super) fn write(
         data_dir: &Path,
         pages: impl Iterator<Item = Result<Vec<Leaf>, StateError>>,
     ) -> Result<Self, StateError> {
-        let directory = Scratch(data_dir.join(DIRECTORY));
+        let directory = ScratchDirectory(data_dir.join(DIRECTORY));
         std::fs::create_dir_all(&directory.0).map_err(failed)?;
         let store = LsmStore::create_anew(&directory.0.join("tables")).map_err(failed)?;
 
@@ -66,7 +66,7 @@ impl AuditCopy {
                 changes.insert([PREFIX, &key].concat(), Some(value));
             }
 
-            if bytes >= WRITE_BYTES {
+            if bytes >= WRITE_BATCH_BYTES {
                 if free_bytes(data_dir).map_err(failed)? < MIN_FREE_BYTES {
                     return Err(failed(
                         "the validator's disk has no room for a copy; free some space",

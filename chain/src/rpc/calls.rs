@@ -34,14 +34,14 @@ use crate::storage::view::NextRules;
 const SEARCH_WAIT: Duration = Duration::from_secs(1);
 const MAX_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-fn check_operator(asked: &Extensions) -> RpcResult<()> {
+fn check_operator(caller: &Extensions) -> RpcResult<()> {
     let denied = || {
         error(
             ApiCode::Denied,
             "this call requires an operator token; create one with `wmall chain token --operator`",
         )
     };
-    asked.get::<Operator>().map(drop).ok_or_else(denied)
+    caller.get::<Operator>().map(drop).ok_or_else(denied)
 }
 
 fn calls_contract(transaction: &Bytes) -> bool {
@@ -66,7 +66,7 @@ impl Api {
             .ok_or_else(missing)?;
 
         if let Some(place) = place.filter(|_| view.stage == Stage::Final) {
-            view.proof = Some(self.prove(place).await.map_err(unreadable)?);
+            view.proof = Some(self.prove_receipt(place).await.map_err(unreadable)?);
         }
         Ok((view, place))
     }
@@ -78,7 +78,7 @@ impl Api {
     }
 
     /// Returns an error whose `data` field contains the transaction's state.
-    async fn error_about(&self, id: Hex, code: ApiCode, why: String) -> ErrorObjectOwned {
+    async fn error_with_state(&self, id: Hex, code: ApiCode, why: String) -> ErrorObjectOwned {
         let data = self
             .lookup(id)
             .await
@@ -91,12 +91,12 @@ impl Api {
 #[async_trait]
 impl ChainApiServer for Api {
     async fn status(&self) -> RpcResult<StatusView> {
-        Ok(self.view())
+        Ok(self.status_view())
     }
 
     async fn submit(
         &self,
-        asked: &Extensions,
+        caller: &Extensions,
         transactions: Vec<Bytes>,
     ) -> RpcResult<Vec<Submitted>> {
         if transactions.len() > MAX_PER_CALL {
@@ -106,7 +106,7 @@ impl ChainApiServer for Api {
             ));
         }
 
-        let source = asked.get::<Source>().cloned().unwrap_or_default();
+        let source = caller.get::<Source>().cloned().unwrap_or_default();
         let transactions = transactions.into_iter().map(|bytes| bytes.0).collect();
 
         let results = self.submissions.submit(transactions, source).await;
@@ -152,7 +152,9 @@ impl ChainApiServer for Api {
                         format!("{:?}", view.stage).to_lowercase()
                     });
                 let why = format!("the wait timed out; transaction {id} is {now}");
-                Err(self.error_about(id.into(), ApiCode::Timeout, why).await)
+                Err(self
+                    .error_with_state(id.into(), ApiCode::Timeout, why)
+                    .await)
             }
         }
     }
@@ -215,7 +217,7 @@ impl ChainApiServer for Api {
                 "this validator has no order proof for transaction {id}; one exists only while the \
                  transaction is ordered but not yet final"
             );
-            return Err(self.error_about(id, ApiCode::NotFound, why).await);
+            return Err(self.error_with_state(id, ApiCode::NotFound, why).await);
         };
         Ok(proof)
     }
@@ -233,7 +235,7 @@ impl ChainApiServer for Api {
 
     async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
         self.run_query(calls_contract(&transaction), move |this| {
-            this.simulation_of(&transaction.0)
+            this.preview_of(&transaction.0)
         })
         .await
     }
@@ -273,7 +275,7 @@ impl ChainApiServer for Api {
 
     async fn account(&self, id: Hex, after: Option<u32>) -> RpcResult<AccountView> {
         let read = move |this: Self| {
-            this.account_at(&AccountId(id.0), after.map(AssetId))
+            this.account_view(&AccountId(id.0), after.map(AssetId))
                 .map_err(unreadable)
         };
         self.run_blocking(read).await
@@ -282,7 +284,7 @@ impl ChainApiServer for Api {
     async fn account_proof(&self, id: Hex) -> RpcResult<ProofView> {
         let id = AccountId(id.0);
         self.run_blocking(move |this| {
-            this.proof_by(|state| {
+            this.prove_with_checkpoint(|state| {
                 if state.holdings(&id, None, MAX_PROVEN_HOLDINGS + 1).map_err(unreadable)?.len() > MAX_PROVEN_HOLDINGS {
                     let why = format!(
                         "the account holds more than {MAX_PROVEN_HOLDINGS} assets; use `chain_accountPage` to \
@@ -306,7 +308,8 @@ impl ChainApiServer for Api {
             );
             proof.map(|proof| encode(&proof)).map_err(unreadable)
         };
-        self.run_blocking(move |this| this.proof_by(prove)).await
+        self.run_blocking(move |this| this.prove_with_checkpoint(prove))
+            .await
     }
 
     async fn inherited_holdings(&self, id: Hex, asset: Option<u32>) -> RpcResult<Vec<Bytes>> {
@@ -367,7 +370,8 @@ impl ChainApiServer for Api {
                 .map(|proof| encode(&proof))
                 .map_err(unreadable)
         };
-        self.run_blocking(move |this| this.proof_by(prove)).await
+        self.run_blocking(move |this| this.prove_with_checkpoint(prove))
+            .await
     }
 
     async fn query(&self, module: String, query: Value) -> RpcResult<Value> {
@@ -469,12 +473,12 @@ impl ChainApiServer for Api {
             .in_epoch(state.next_block_epoch())
             .map_err(unreadable)?;
 
-        let mut shown = Vec::new();
+        let mut views = Vec::new();
         for (seat, key) in (0..).zip(&seats.keys) {
             let connected = *key == self.key || connected.contains(key);
             let address = reader.address(key).map_err(unreadable)?;
             let skipped = self.node.recent.skipped(key);
-            shown.push(SeatView {
+            views.push(SeatView {
                 seat,
                 key: Hex(*key),
                 address,
@@ -490,7 +494,7 @@ impl ChainApiServer for Api {
             .map(|next| config.epoch_end(next.asked).0);
         Ok(ValidatorsView {
             epoch: seats.epoch.0,
-            seats: shown,
+            seats: views,
             ends_at,
         })
     }
@@ -508,7 +512,7 @@ impl ChainApiServer for Api {
         self.check_state().map_err(unreadable)?;
         let max = (limit as usize).clamp(1, MAX_PER_CALL);
         self.index()?
-            .history(&self.node.reader, (of, from), max)
+            .history(&self.node.reader, of, from, max)
             .await
             .map_err(unreadable)
     }
@@ -522,7 +526,7 @@ impl ChainApiServer for Api {
         self.check_state().map_err(unreadable)?;
         let max = (limit as usize).clamp(1, MAX_PER_CALL);
         self.index()?
-            .activity(&self.node.reader, (of, filter), max)
+            .activity(&self.node.reader, of, filter, max)
             .await
             .map_err(unreadable)
     }
@@ -541,8 +545,8 @@ impl ChainApiServer for Api {
         Ok(Bytes(self.node.ledger.genesis.clone()))
     }
 
-    async fn report(&self, asked: &Extensions) -> RpcResult<ReportView> {
-        check_operator(asked)?;
+    async fn report(&self, caller: &Extensions) -> RpcResult<ReportView> {
+        check_operator(caller)?;
         self.run_blocking(|this| {
             let telemetry = this.telemetry.get().and_then(Weak::upgrade);
             let telemetry = telemetry.ok_or_else(|| {
@@ -568,13 +572,13 @@ impl ChainApiServer for Api {
 
     async fn change_setting(
         &self,
-        asked: &Extensions,
+        caller: &Extensions,
         key: String,
         value: String,
     ) -> RpcResult<()> {
-        check_operator(asked)?;
+        check_operator(caller)?;
 
-        let by = asked
+        let by = caller
             .get::<Source>()
             .and_then(|source| source.0.as_deref())
             .unwrap_or("this machine");
@@ -598,8 +602,7 @@ impl ChainApiServer for Api {
         of: Subject,
         from: PlaceView,
     ) -> SubscriptionResult {
-        self.stream_history(pending, (of, from), |entry| entry)
-            .await
+        self.stream_history(pending, of, from, |entry| entry).await
     }
 
     async fn follow(&self, pending: PendingSubscriptionSink, from: u64) -> SubscriptionResult {

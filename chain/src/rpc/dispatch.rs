@@ -21,14 +21,14 @@ use tokio::sync::mpsc;
 use wmall_chain_api::ApiCode;
 use wmall_transport::Reservation;
 
-use super::pace::Pace;
-use super::unread::{Client, Unread};
+use super::pace::CallLimiter;
+use super::unread::{Client, UnreadResponses};
 use super::{MAX_PER_CALL, error};
 
 /// Maximum size of a request in bytes: enough for 100 transactions of the maximum size, in base64.
 pub(super) const MAX_REQUEST: usize = 10 << 20;
 const MAX_RESPONSE: usize = 64 << 20;
-const SUBSCRIPTIONS: u32 = 16;
+const MAX_SUBSCRIPTIONS: u32 = 16;
 /// Time limit of a batch. Calls that have not started by then are rejected.
 const BATCH_TIME: Duration = Duration::from_secs(30);
 /// Maximum length of a request's id in bytes.
@@ -81,12 +81,15 @@ fn with_id(response: &RawValue, id: &str) -> String {
     )
 }
 
-pub(super) fn failure(id: &str, why: impl Into<ErrorObjectOwned>) -> String {
+pub(super) fn error_response(id: &str, why: impl Into<ErrorObjectOwned>) -> String {
     with_id(MethodResponse::error(Id::Null, why.into()).as_json(), id)
 }
 
 /// Rejects a named parameter that the method does not have. Names may also be in camel case.
-fn check_names(method: &str, parameters: Option<&RawValue>) -> Result<(), ErrorObjectOwned> {
+fn check_parameter_names(
+    method: &str,
+    parameters: Option<&RawValue>,
+) -> Result<(), ErrorObjectOwned> {
     let named = parameters
         .and_then(|raw| serde_json::from_str::<BTreeMap<String, IgnoredAny>>(raw.get()).ok());
     let Some((named, known)) = named.zip(PARAMETERS.get(method)) else {
@@ -114,8 +117,8 @@ fn check_names(method: &str, parameters: Option<&RawValue>) -> Result<(), ErrorO
 /// The methods and limits of one connection.
 pub(super) struct Dispatcher {
     methods: Methods,
-    pace: Pace,
-    unread: Arc<Unread>,
+    pace: CallLimiter,
+    unread: Arc<UnreadResponses>,
     subscriptions: BoundedSubscriptions,
 }
 
@@ -129,12 +132,12 @@ struct Reply {
 pub(super) type Notifications = mpsc::Receiver<Box<RawValue>>;
 
 impl Dispatcher {
-    pub(super) fn new(methods: Methods, pace: Pace, unread: Arc<Unread>) -> Self {
+    pub(super) fn new(methods: Methods, pace: CallLimiter, unread: Arc<UnreadResponses>) -> Self {
         Self {
             methods,
             pace,
             unread,
-            subscriptions: BoundedSubscriptions::new(SUBSCRIPTIONS),
+            subscriptions: BoundedSubscriptions::new(MAX_SUBSCRIPTIONS),
         }
     }
 
@@ -162,10 +165,10 @@ impl Dispatcher {
         });
 
         let Ok(message) = serde_json::from_slice::<&RawValue>(message) else {
-            return Some(self.charged(failure("null", ErrorCode::ParseError)));
+            return Some(self.charged(error_response("null", ErrorCode::ParseError)));
         };
         let Ok(batch) = serde_json::from_str::<Vec<&RawValue>>(message.get()) else {
-            let reply = self.reply(message, caller, (busy, stream)).await?;
+            let reply = self.reply(message, caller, busy, stream).await?;
             return Some(self.charged(reply.text));
         };
 
@@ -175,7 +178,7 @@ impl Dispatcher {
             } else {
                 reject_too_big_batch_request(MAX_PER_CALL)
             };
-            return Some(self.charged(failure("null", why)));
+            return Some(self.charged(error_response("null", why)));
         }
 
         let mut replies = Vec::<Reply>::new();
@@ -189,10 +192,7 @@ impl Dispatcher {
                     "the batch is too slow or too large; this call was not run",
                 )
             });
-            replies.extend(
-                self.reply(call, caller, (busy.clone().or(over), None))
-                    .await,
-            );
+            replies.extend(self.reply(call, caller, busy.clone().or(over), None).await);
         }
 
         let texts: Vec<&str> = replies.iter().map(|reply| reply.text.as_str()).collect();
@@ -204,10 +204,11 @@ impl Dispatcher {
         &self,
         call: &RawValue,
         caller: &Extensions,
-        (rejection, stream): (Option<ErrorObjectOwned>, Option<&mut Option<Notifications>>),
+        rejection: Option<ErrorObjectOwned>,
+        stream: Option<&mut Option<Notifications>>,
     ) -> Option<Reply> {
         let failed = |id, why: ErrorObjectOwned| Reply {
-            text: failure(id, why),
+            text: error_response(id, why),
             _memory: None,
         };
 
@@ -235,14 +236,14 @@ impl Dispatcher {
         let (method, account) = method
             .split_once('@')
             .map_or((&*method, None), |(name, account)| (name, Some(account)));
-        if let Err(why) = rejection.map_or_else(|| check_names(method, params), Err) {
+        if let Err(why) = rejection.map_or_else(|| check_parameter_names(method, params), Err) {
             return Some(failed(id?, why));
         }
 
         let call = async {
             let mut caller = caller.clone();
             if let Some(account) = account {
-                match super::restricted::on_behalf(&caller, account).await {
+                match super::restricted::methods_on_behalf_of(&caller, account).await {
                     Ok(methods) => caller.insert(methods),
                     Err(why) => return MethodResponse::error(Id::Null, why),
                 };
@@ -295,7 +296,10 @@ impl Dispatcher {
             ),
             (Some(MethodCallback::Subscription(call)), Some(stream)) => {
                 let Some(subscription_permit) = self.subscriptions.acquire() else {
-                    return MethodResponse::error(id, reject_too_many_subscriptions(SUBSCRIPTIONS));
+                    return MethodResponse::error(
+                        id,
+                        reject_too_many_subscriptions(MAX_SUBSCRIPTIONS),
+                    );
                 };
 
                 let (sink, mut notifications) = mpsc::channel(1);

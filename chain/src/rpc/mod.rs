@@ -53,17 +53,17 @@ use crate::storage::snapshots::OpeningState;
 use crate::storage::state::LedgerState;
 use crate::storage::view::NextRules;
 use crate::sync::SyncStatus;
-use crate::workers::{Share, Workers};
+use crate::workers::{WorkerShare, Workers};
 
 pub(crate) use access::Access;
 #[cfg(test)]
-pub(crate) use serve::CONNECTIONS;
+pub(crate) use serve::MAX_CONNECTIONS;
 pub(crate) use serve::serve;
 
 /// Maximum number of transactions, blocks or history entries in one call.
 const MAX_PER_CALL: usize = 100;
 /// Maximum number of holdings in one response.
-const HOLDINGS: usize = 1000;
+const MAX_HOLDINGS_PER_PAGE: usize = 1000;
 /// Maximum number of holdings in a proof of a whole account.
 const MAX_PROVEN_HOLDINGS: usize = 10_000;
 /// Maximum number of account entries in one page of a paged proof.
@@ -98,11 +98,11 @@ pub(crate) struct Api {
     stalled_since: Arc<Mutex<Option<Instant>>>,
     /// The share of the worker threads for all subscriptions together, which run in their own tasks outside
     /// any call.
-    subscribers: Share,
+    subscribers: WorkerShare,
     /// Set after construction, because the telemetry itself reads from this API.
     telemetry: Arc<OnceLock<Weak<Telemetry>>>,
     /// The unread responses of the connection that this clone serves.
-    unread: Option<Arc<unread::Unread>>,
+    unread: Option<Arc<unread::UnreadResponses>>,
     products: Arc<tokio::sync::Mutex<ProductIndex>>,
 }
 
@@ -137,7 +137,7 @@ impl Api {
             (key.public(), &key.signer()),
         );
         let name = config.name.to_string();
-        let subscribers = Share::new_for_client();
+        let subscribers = WorkerShare::new_for_client();
         let products = Arc::new(ProductIndex::new(&handles.ledger.directory).into());
         let submissions =
             submissions::Submissions::new(handles.mempool.clone(), handles.workers.clone());
@@ -159,7 +159,7 @@ impl Api {
     }
 
     /// Attaches the process's telemetry, which enables `chain_report` for operators.
-    pub(crate) fn show(&self, telemetry: &Arc<Telemetry>) {
+    pub(crate) fn attach_telemetry(&self, telemetry: &Arc<Telemetry>) {
         // A process has only one telemetry instance, so a second call can be ignored.
         let _ = self.telemetry.set(Arc::downgrade(telemetry));
     }
@@ -200,7 +200,7 @@ impl Api {
     }
 
     /// Returns the encoded proof that the receipt at `place` is final.
-    async fn prove(&self, place: ReceiptPosition) -> Result<Bytes, StateError> {
+    async fn prove_receipt(&self, place: ReceiptPosition) -> Result<Bytes, StateError> {
         let missing = || {
             StateError(format!(
                 "block {} is not available on this validator",
@@ -299,7 +299,7 @@ impl Api {
             return Ok(None);
         };
 
-        let has_it = |payload: &[u8]| {
+        let contains_transaction = |payload: &[u8]| {
             let all = wmall_ledger::split_batch(payload).unwrap_or_default();
             all.iter()
                 .any(|bytes| Transaction::read(bytes).is_ok_and(|(_, found)| found == *id))
@@ -307,7 +307,7 @@ impl Api {
         let batch = block
             .batches
             .into_iter()
-            .find(|batch| has_it(&batch.payload));
+            .find(|batch| contains_transaction(&batch.payload));
 
         let proof = batch.map(|StoredBatch { origin, payload }| OrderedTransaction {
             block: committed,
@@ -378,7 +378,7 @@ impl Api {
         })
     }
 
-    fn simulation_of(&self, transaction: &[u8]) -> RpcResult<PreviewView> {
+    fn preview_of(&self, transaction: &[u8]) -> RpcResult<PreviewView> {
         let simulated = self.run_simulation(transaction)?;
         let details = wmall_chain_runtime::details_of(&simulated);
         let Simulated {
@@ -468,7 +468,7 @@ impl Api {
     }
 
     /// Runs `prove` on the state, and returns the proof with the stable checkpoint that it refers to.
-    fn proof_by(
+    fn prove_with_checkpoint(
         &self,
         prove: impl FnOnce(&LedgerState) -> RpcResult<Vec<u8>>,
     ) -> RpcResult<ProofView> {
@@ -488,7 +488,7 @@ impl Api {
         })
     }
 
-    fn account_at(
+    fn account_view(
         &self,
         id: &AccountId,
         after: Option<AssetId>,
@@ -503,13 +503,13 @@ impl Api {
                 .unwrap_or(0)
         };
 
-        let mut shown = Vec::new();
-        let mut found = state.holdings(id, after, HOLDINGS + 1)?;
+        let mut views = Vec::new();
+        let mut found = state.holdings(id, after, MAX_HOLDINGS_PER_PAGE + 1)?;
         let next = found
-            .get(HOLDINGS)
-            .and(found.get(HOLDINGS - 1))
+            .get(MAX_HOLDINGS_PER_PAGE)
+            .and(found.get(MAX_HOLDINGS_PER_PAGE - 1))
             .map(|last| last.asset.0);
-        found.truncate(HOLDINGS);
+        found.truncate(MAX_HOLDINGS_PER_PAGE);
 
         for holding in found {
             let asset = Reader(&*state).asset(holding.asset)?;
@@ -521,7 +521,7 @@ impl Api {
             let symbol = Reader(&*state)
                 .get(&ASSET_TERMS, &holding.asset)?
                 .map(|terms| terms.symbol);
-            shown.push(HoldingView {
+            views.push(HoldingView {
                 asset: holding.asset.0,
                 name,
                 symbol,
@@ -531,12 +531,12 @@ impl Api {
                 entries,
             });
         }
-        shown.sort_by_key(|holding| holding.asset);
+        views.sort_by_key(|holding| holding.asset);
 
         Ok(AccountView {
             id: (*id).into(),
             nonces: (0..MAX_LANES as u8).map(nonce).collect(),
-            holdings: shown,
+            holdings: views,
             next,
             height: state
                 .stable()

@@ -16,7 +16,7 @@ pub(super) enum Origin {
 impl Origin {
     /// Classifies a request by its `Origin` and `Host` headers. Without tokens the host must be loopback, because a
     /// foreign page can make its own name resolve to this machine.
-    pub(super) fn of(
+    pub(super) fn classify(
         origin: Option<&str>,
         host: &str,
         allowed: &[String],
@@ -59,7 +59,7 @@ mod tests {
     use super::Origin::{self, Allowed, Foreign, Program};
 
     #[test]
-    fn only_the_own_host_and_listed_pages_are_accepted() {
+    fn only_own_host_and_listed_origins_are_accepted() {
         for (origin, host, without_token, with_token) in [
             ("http://127.0.0.1:8600", "127.0.0.1:8600", Program, Program),
             ("http://[::1]:8600", "[::1]:8600", Program, Program),
@@ -81,7 +81,7 @@ mod tests {
             ),
         ] {
             let found = [false, true].map(|token| {
-                Origin::of(Some(origin), host, &["https://shop.example".into()], token)
+                Origin::classify(Some(origin), host, &["https://shop.example".into()], token)
             });
             assert_eq!(found, [without_token, with_token], "{origin}");
         }

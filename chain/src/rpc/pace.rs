@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use wmall_transport::Reservation;
 
 use super::counted::CountedCalls;
-use super::unread::{Client, OVER_BUDGET, Unread};
-use crate::workers::Share;
+use super::unread::{Client, OVER_BUDGET, UnreadResponses};
+use crate::workers::WorkerShare;
 
 /// Rate limit of one connection: the sustained rate in calls per second, and the burst size in calls.
 const RATE: u32 = 2_000;
@@ -21,7 +21,7 @@ const BURST: u32 = 2_000;
 const CONNECTION_BUDGET_KIB: usize = 32 << 10;
 const GLOBAL_BUDGET_KIB: usize = 256 << 10;
 /// Methods whose responses can be far larger than their requests. Few of them run concurrently.
-const LARGE: [&str; 12] = [
+const LARGE_RESPONSE_METHODS: [&str; 12] = [
     "chain_holders",
     "chain_activity",
     "chain_genesis",
@@ -38,9 +38,9 @@ const LARGE: [&str; 12] = [
 /// The submit method. Its response reports a side effect, so it must not be replaced by an error afterwards.
 const SUBMIT: &str = "chain_submit";
 /// Maximum number of concurrent `chain_submit` calls on one connection.
-const SUBMITTING: usize = 16;
+const MAX_CONCURRENT_SUBMITS: usize = 16;
 /// Responses up to this many bytes are sent even if the budget is exhausted.
-const SHORT: usize = 1 << 10;
+const SHORT_RESPONSE_BYTES: usize = 1 << 10;
 
 /// The memory budget for requests in flight, shared by all connections.
 #[derive(Clone)]
@@ -53,27 +53,31 @@ impl RequestBudget {
 }
 
 /// The rate limiter and the budgets of one connection.
-pub(super) struct Pace {
+pub(super) struct CallLimiter {
     /// When all calls so far would have been admitted at the sustained rate.
     busy_until: Mutex<Instant>,
-    own: Arc<Semaphore>,
-    all: RequestBudget,
-    share: Share,
+    connection_budget: Arc<Semaphore>,
+    global_budget: RequestBudget,
+    share: WorkerShare,
     calls: Arc<CountedCalls>,
-    unread: Arc<Unread>,
+    unread: Arc<UnreadResponses>,
     submitting: Arc<Semaphore>,
 }
 
-impl Pace {
-    pub(super) fn new(all: &RequestBudget, calls: Arc<CountedCalls>, unread: Arc<Unread>) -> Self {
+impl CallLimiter {
+    pub(super) fn new(
+        all: &RequestBudget,
+        calls: Arc<CountedCalls>,
+        unread: Arc<UnreadResponses>,
+    ) -> Self {
         let busy_until = Mutex::new(Instant::now());
-        let share = Share::new_for_client();
-        let [own, submitting] =
-            [CONNECTION_BUDGET_KIB, SUBMITTING].map(|permits| Arc::new(Semaphore::new(permits)));
+        let share = WorkerShare::new_for_client();
+        let [own, submitting] = [CONNECTION_BUDGET_KIB, MAX_CONCURRENT_SUBMITS]
+            .map(|permits| Arc::new(Semaphore::new(permits)));
         Self {
             busy_until,
-            own,
-            all: all.clone(),
+            connection_budget: own,
+            global_budget: all.clone(),
             share,
             calls,
             unread,
@@ -82,7 +86,7 @@ impl Pace {
     }
 
     /// Charges a call that arrived at `now` to the rate limit, and returns the time at which it may start.
-    fn book(&self, now: Instant) -> Instant {
+    fn schedule_call(&self, now: Instant) -> Instant {
         let mut busy_until = self
             .busy_until
             .lock()
@@ -100,7 +104,7 @@ impl Pace {
                 .try_acquire_many_owned((bytes >> 10) as u32 + 1)
                 .ok()
         };
-        Some([take(&self.own)?, take(&self.all.0)?])
+        Some([take(&self.connection_budget)?, take(&self.global_budget.0)?])
     }
 
     /// Runs one call within the limits. Returns the response with its memory reservation, or the
@@ -117,15 +121,15 @@ impl Pace {
             submitting,
             ..
         } = self;
-        let came = std::time::Instant::now();
+        let arrived = std::time::Instant::now();
 
         let limited = async {
-            let begin = self.book(Instant::now());
+            let begin = self.schedule_call(Instant::now());
             if begin > Instant::now() {
                 tokio::time::sleep_until(begin).await;
             }
 
-            let is_large = LARGE.contains(&method);
+            let is_large = LARGE_RESPONSE_METHODS.contains(&method);
             let is_submit = method == SUBMIT;
             let _building = if is_large {
                 Some(unread.turn_to_build().await)
@@ -139,12 +143,12 @@ impl Pace {
             };
             if is_large || is_submit {
                 // Reject the call before it does any work if not even a short response would fit.
-                unread.reserve(SHORT).ok_or(OVER_BUDGET)?;
+                unread.reserve(SHORT_RESPONSE_BYTES).ok_or(OVER_BUDGET)?;
             }
 
-            let response = share.cover(call).await;
+            let response = share.scope(call).await;
             let length = response.as_json().get().len();
-            let may_reject = !is_submit && length > SHORT;
+            let may_reject = !is_submit && length > SHORT_RESPONSE_BYTES;
             Ok((
                 response,
                 may_reject
@@ -159,7 +163,7 @@ impl Pace {
             outcome
                 .as_ref()
                 .is_ok_and(|(response, _)| response.is_success()),
-            came,
+            arrived,
         );
         outcome
     }
@@ -171,26 +175,26 @@ mod tests {
     use wmall_runtime::metrics::Metrics;
 
     use super::*;
-    use crate::rpc::unread::Budget;
+    use crate::rpc::unread::ResponseBudget;
 
     #[tokio::test]
-    async fn calls_beyond_the_rate_wait_and_those_after_a_pause_do_not() {
+    async fn rate_limit_delays_calls_and_recovers_when_idle() {
         let calls = CountedCalls::new(&Metrics::default(), &Methods::new()).unwrap();
-        let pace = Pace::new(
+        let pace = CallLimiter::new(
             &RequestBudget::new(),
             Arc::new(calls),
-            Budget::new().connection(),
+            ResponseBudget::new().connection(),
         );
 
         let now = Instant::now();
-        assert!((0..BURST).all(|_| pace.book(now) <= now));
+        assert!((0..BURST).all(|_| pace.schedule_call(now) <= now));
 
         for _ in 1..RATE / 10 {
-            pace.book(now);
+            pace.schedule_call(now);
         }
-        assert_eq!(pace.book(now) - now, Duration::from_millis(100));
+        assert_eq!(pace.schedule_call(now) - now, Duration::from_millis(100));
 
         let later = now + Duration::from_secs(5);
-        assert!(pace.book(later) <= later);
+        assert!(pace.schedule_call(later) <= later);
     }
 }

@@ -27,7 +27,7 @@ use super::{Api, error, rejected, unreadable};
 use crate::index::transactions;
 
 /// The RPC API as seen by one caller with a restricted role.
-pub(super) struct Restricted {
+pub(super) struct RestrictedApi {
     api: Api,
     viewer: Viewer,
     /// Whether the caller has a visitor's token, which may submit only the actions of a credential
@@ -48,14 +48,17 @@ fn require(is_allowed: bool) -> RpcResult<()> {
 
 /// Returns the method table for a `METHOD@ACCOUNT` call. An auditor's token uses this form to relay
 /// a call with the rights of the account's staff token. An empty account gives a visitor's rights.
-pub(super) async fn on_behalf(caller: &Extensions, account: &str) -> RpcResult<jsonrpsee::Methods> {
+pub(super) async fn methods_on_behalf_of(
+    caller: &Extensions,
+    account: &str,
+) -> RpcResult<jsonrpsee::Methods> {
     let api = caller.get::<Api>().ok_or_else(denied)?.clone();
     let role = if account.is_empty() {
         TokenRole::Visitor
     } else {
         TokenRole::Staff(account.parse().map_err(rejected)?)
     };
-    Ok(Restricted::new(api, role, None).await?.into_rpc().into())
+    Ok(RestrictedApi::new(api, role, None).await?.into_rpc().into())
 }
 
 /// Returns the account that a session proof authenticates, or `None` if the proof is invalid or the
@@ -73,7 +76,7 @@ fn session_account(api: &Api, proof: &str) -> RpcResult<Option<AccountId>> {
     Ok(is_holder.then_some(*fresh.id()))
 }
 
-impl Restricted {
+impl RestrictedApi {
     /// Determines the caller's rights from the offices that the token's account holds. The rights
     /// are fixed for one request, or for the life of a WebSocket. A visitor with a valid session
     /// proof may see that session's account.
@@ -123,7 +126,7 @@ impl Restricted {
 
     /// Requires the right to simulate a transaction. Simulation verifies no signatures, so without
     /// this check it would reveal the balances of any sender or fee payer.
-    async fn check_draft(&self, transaction: &Bytes) -> RpcResult<()> {
+    async fn check_may_simulate(&self, transaction: &Bytes) -> RpcResult<()> {
         let Transaction { unsigned, .. } = decode(&transaction.0).map_err(rejected)?;
         let is_own = |id: AccountId| {
             self.viewer.accounts.contains(&id) || id == council() && self.viewer.governs
@@ -207,7 +210,7 @@ impl Restricted {
 
     /// Returns the view, or an error if the transaction is executed and the caller may not see all
     /// of it.
-    async fn checked(&self, view: TransactionView) -> RpcResult<TransactionView> {
+    async fn authorize_view(&self, view: TransactionView) -> RpcResult<TransactionView> {
         if view.height.is_some() {
             self.check_transaction(view.id).await?;
         }
@@ -216,7 +219,11 @@ impl Restricted {
 
     /// Returns the part of a receipt that the caller may see, or `None` if the caller may see the
     /// whole transaction.
-    fn part_of(&self, transaction: Option<&Bytes>, receipt: Option<&Bytes>) -> Option<Receipt> {
+    fn redacted_receipt(
+        &self,
+        transaction: Option<&Bytes>,
+        receipt: Option<&Bytes>,
+    ) -> Option<Receipt> {
         let transaction: Option<Transaction> = transaction.and_then(|bytes| decode(&bytes.0).ok());
         let nothing = Receipt {
             id: TransactionId([0; 32]),
@@ -236,7 +243,8 @@ impl Restricted {
     }
 
     fn redact(&self, entry: EntryView) -> EntryView {
-        let Some(part) = self.part_of(Some(&entry.transaction), entry.receipt.as_ref()) else {
+        let Some(part) = self.redacted_receipt(Some(&entry.transaction), entry.receipt.as_ref())
+        else {
             return entry;
         };
 
@@ -254,14 +262,14 @@ impl Restricted {
 }
 
 #[async_trait]
-impl ChainApiServer for Restricted {
+impl ChainApiServer for RestrictedApi {
     async fn status(&self) -> RpcResult<StatusView> {
         self.api.status().await
     }
 
     async fn submit(
         &self,
-        asked: &Extensions,
+        caller: &Extensions,
         transactions: Vec<Bytes>,
     ) -> RpcResult<Vec<Submitted>> {
         require(!self.viewer.accounts.is_empty())?;
@@ -271,16 +279,16 @@ impl ChainApiServer for Restricted {
                 .try_for_each(|transaction| self.check_session_action(transaction))?;
         }
 
-        self.api.submit(asked, transactions).await
+        self.api.submit(caller, transactions).await
     }
 
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {
-        self.checked(self.api.wait(id, until, timeout_ms).await?)
+        self.authorize_view(self.api.wait(id, until, timeout_ms).await?)
             .await
     }
 
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView> {
-        self.checked(self.api.transaction(id).await?).await
+        self.authorize_view(self.api.transaction(id).await?).await
     }
 
     async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
@@ -302,7 +310,7 @@ impl ChainApiServer for Restricted {
     }
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
-        self.check_draft(&transaction).await?;
+        self.check_may_simulate(&transaction).await?;
         self.api.estimate(transaction).await
     }
 
@@ -311,7 +319,7 @@ impl ChainApiServer for Restricted {
     }
 
     async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
-        self.check_draft(&transaction).await?;
+        self.check_may_simulate(&transaction).await?;
         self.api.preview(transaction).await
     }
 
@@ -437,7 +445,9 @@ impl ChainApiServer for Restricted {
 
         let mut page = self.api.activity(of, filter, limit).await?;
         for entry in &mut page.entries {
-            if let Some(mut part) = self.part_of(entry.transaction.as_ref(), Some(&entry.receipt)) {
+            if let Some(mut part) =
+                self.redacted_receipt(entry.transaction.as_ref(), Some(&entry.receipt))
+            {
                 // A merchant may see who sold its points, even if the sale was part of a payment to
                 // someone else.
                 let converted = |event| match event {
@@ -495,7 +505,7 @@ impl ChainApiServer for Restricted {
         }
 
         self.api
-            .stream_history(pending, (of, from), |entry| self.redact(entry))
+            .stream_history(pending, of, from, |entry| self.redact(entry))
             .await
     }
 

@@ -1,7 +1,7 @@
 //! The RPC listener. It serves plaintext to local clients, or TLS with tokens if remote access is configured.
 //!
-//! Limits: [`CONNECTIONS`] connections, [`HANDSHAKE`] for TLS, 30 s for the first request (set by `jsonrpsee`),
-//! [`HTTP`] for a connection that is not a WebSocket, and those in `dispatch.rs`, `pace.rs` and `unread.rs`.
+//! Limits: [`MAX_CONNECTIONS`] connections, [`TLS_HANDSHAKE_TIMEOUT`] for TLS, 30 s for the first request (set by `jsonrpsee`),
+//! [`HTTP_LIFETIME`] for a connection that is not a WebSocket, and those in `dispatch.rs`, `pace.rs` and `unread.rs`.
 
 use hyper::header::HeaderName;
 use std::sync::Arc;
@@ -31,34 +31,34 @@ use super::access::{Access, Operator};
 use super::counted::CountedCalls;
 use super::dispatch::{Dispatcher, MAX_REQUEST};
 use super::origin::Origin;
-use super::pace::{Pace, RequestBudget};
-use super::restricted::Restricted;
-use super::unread::{Budget, Metered, Unread};
+use super::pace::{CallLimiter, RequestBudget};
+use super::restricted::RestrictedApi;
+use super::unread::{MeteredStream, ResponseBudget, UnreadResponses};
 use super::{Api, websocket};
 use crate::config::RpcConfig;
 use crate::error::RunError;
 use crate::mempool::Source;
 
-pub(crate) const CONNECTIONS: usize = 256;
-const HANDSHAKE: Duration = Duration::from_secs(5);
+pub(crate) const MAX_CONNECTIONS: usize = 256;
+const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Lifetime of a plain HTTP connection. Responses in the second half of the lifetime ask the client
 /// to close the connection, so a busy client never sends on a closed one. A call in progress at the
 /// end has one more lifetime to finish.
-const HTTP: Duration = Duration::from_secs(120);
+const HTTP_LIFETIME: Duration = Duration::from_secs(120);
 /// How long a rejected client has to read the error before its connection is closed.
-const REFUSED: Duration = Duration::from_secs(1);
+const REJECTION_GRACE: Duration = Duration::from_secs(1);
 /// Delay after a failed accept. The process may have run out of file descriptors.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The shared state that each connection needs.
 #[derive(Clone)]
 struct Endpoint {
     access: Option<Arc<Access>>,
     api: Api,
-    budget: Arc<Budget>,
+    budget: Arc<ResponseBudget>,
     shutdown: Shutdown,
     allowed_origins: Arc<[String]>,
-    room: RequestBudget,
+    request_budget: RequestBudget,
     calls: Arc<CountedCalls>,
 }
 
@@ -89,7 +89,7 @@ pub(crate) async fn serve(
 
     let methods: Methods = api.clone().into_rpc().into();
     let calls = Arc::new(CountedCalls::new(metrics, &methods)?);
-    let budget = Arc::new(Budget::new());
+    let budget = Arc::new(ResponseBudget::new());
     let access = access.map(Arc::new);
     let allowed_origins = config.allowed_origins.clone().into();
     let endpoint = Endpoint {
@@ -98,7 +98,7 @@ pub(crate) async fn serve(
         budget,
         shutdown,
         allowed_origins,
-        room: RequestBudget::new(),
+        request_budget: RequestBudget::new(),
         calls,
     };
 
@@ -107,38 +107,38 @@ pub(crate) async fn serve(
 }
 
 async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
-    let room = Arc::new(Semaphore::new(CONNECTIONS));
+    let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         // At the limit, new connections wait in the kernel's accept queue.
-        let Ok(place) = room.clone().acquire_owned().await else {
+        let Ok(slot) = slots.clone().acquire_owned().await else {
             return;
         };
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
                 tracing::warn!(name: "a_user_can_t_be_let_in", %error, "cannot accept an RPC connection");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
 
         let endpoint = endpoint.clone();
         wmall_tasks::spawn(async move {
-            endpoint.welcome(stream, place).await;
+            endpoint.handshake_and_serve(stream, slot).await;
         });
     }
 }
 
 impl Endpoint {
-    async fn welcome(self, stream: TcpStream, place: OwnedSemaphorePermit) {
+    async fn handshake_and_serve(self, stream: TcpStream, slot: OwnedSemaphorePermit) {
         // A failure only makes short responses slower.
         let _ = stream.set_nodelay(true);
 
         let Some(access) = self.access.clone() else {
-            return self.answer(stream, place).await;
+            return self.serve_connection(stream, slot).await;
         };
-        match tokio::time::timeout(HANDSHAKE, access.tls().accept(stream)).await {
-            Ok(Ok(stream)) => self.answer(stream, place).await,
+        match tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, access.tls().accept(stream)).await {
+            Ok(Ok(stream)) => self.serve_connection(stream, slot).await,
             Ok(Err(why)) => tracing::debug!(
                 name: "a_user_speaks_no_tls",
                 %why,
@@ -148,13 +148,13 @@ impl Endpoint {
         }
     }
 
-    async fn answer(
+    async fn serve_connection(
         self,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-        place: OwnedSemaphorePermit,
+        slot: OwnedSemaphorePermit,
     ) {
         let unread = self.budget.connection();
-        let stream = Metered {
+        let stream = MeteredStream {
             stream,
             unread: unread.clone(),
         };
@@ -165,7 +165,7 @@ impl Endpoint {
         }
         .into_rpc()
         .into();
-        let pace = Pace::new(&self.room, self.calls.clone(), unread.clone());
+        let pace = CallLimiter::new(&self.request_budget, self.calls.clone(), unread.clone());
         let dispatcher = Arc::new(Dispatcher::new(methods, pace, unread.clone()));
 
         let shutdown = self.shutdown.clone();
@@ -175,20 +175,21 @@ impl Endpoint {
             unread,
             opened: Instant::now(),
             refusal: Notify::new(),
-            _place: place,
+            _slot: slot,
         });
 
         let own = connection.clone();
         let service = tower::service_fn(move |request| own.clone().respond(request));
-        let expired = async move { drop(tokio::time::timeout(HTTP, shutdown.requested()).await) };
+        let expired =
+            async move { drop(tokio::time::timeout(HTTP_LIFETIME, shutdown.requested()).await) };
         // Errors can be ignored: they close the connection, which the client notices.
         let mut serving =
             wmall_tasks::spawn(serve_with_graceful_shutdown(stream, service, expired));
 
         tokio::select! {
             _ = &mut serving => {}
-            () = tokio::time::sleep(2 * HTTP) => {}
-            () = async { connection.refusal.notified().await; tokio::time::sleep(REFUSED).await } => {}
+            () = tokio::time::sleep(2 * HTTP_LIFETIME) => {}
+            () = async { connection.refusal.notified().await; tokio::time::sleep(REJECTION_GRACE).await } => {}
         }
         serving.abort();
     }
@@ -198,12 +199,12 @@ impl Endpoint {
 struct Connection {
     endpoint: Endpoint,
     dispatcher: Arc<Dispatcher>,
-    unread: Arc<Unread>,
+    unread: Arc<UnreadResponses>,
     opened: Instant,
     /// Notified when the client has been rejected.
     refusal: Notify,
-    /// One of the [`CONNECTIONS`] slots.
-    _place: OwnedSemaphorePermit,
+    /// One of the [`MAX_CONNECTIONS`] slots.
+    _slot: OwnedSemaphorePermit,
 }
 
 impl Connection {
@@ -222,23 +223,23 @@ impl Connection {
             access,
             ..
         } = &self.endpoint;
-        let origin = Origin::of(
+        let origin = Origin::classify(
             text(header::ORIGIN),
             text(header::HOST).unwrap_or_default(),
             allowed_origins,
             access.is_some(),
         );
-        let page = request
+        let cors_origin = request
             .headers()
             .get(header::ORIGIN)
             .filter(|_| origin == Origin::Allowed)
             .cloned();
 
-        let mut response = if page.is_some() && request.method() == Method::OPTIONS {
+        let mut response = if cors_origin.is_some() && request.method() == Method::OPTIONS {
             no_content()
         } else {
             match self
-                .caller(
+                .authenticate(
                     origin,
                     text(header::AUTHORIZATION),
                     text(HeaderName::from_static(SESSION_HEADER)),
@@ -257,14 +258,14 @@ impl Connection {
         };
 
         let headers = response.headers_mut();
-        if let Some(page) = page {
+        if let Some(page) = cors_origin {
             headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, page);
             headers.insert(
                 header::ACCESS_CONTROL_ALLOW_HEADERS,
                 HeaderValue::from_static("authorization, content-type, wmall-session"),
             );
         }
-        if self.opened.elapsed() > HTTP / 2 {
+        if self.opened.elapsed() > HTTP_LIFETIME / 2 {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
 
@@ -273,7 +274,7 @@ impl Connection {
 
     /// Authenticates a request, and returns the extensions that carry the caller's identity and
     /// rights.
-    async fn caller(
+    async fn authenticate(
         &self,
         origin: Origin,
         authorization: Option<&str>,
@@ -318,7 +319,7 @@ impl Connection {
                     )
                 };
                 caller.insert(Methods::from(
-                    Restricted::new(api, role, session)
+                    RestrictedApi::new(api, role, session)
                         .await
                         .map_err(unreadable)?
                         .into_rpc(),

@@ -17,7 +17,7 @@ use crate::storage::view::NextRules;
 
 impl Api {
     /// Returns the validator's status, on which RPC, metrics and readiness are all based.
-    pub(crate) fn view(&self) -> StatusView {
+    pub(crate) fn status_view(&self) -> StatusView {
         let heights = self.node.ledger.heights();
         let consensus = self.node.consensus.report();
         let connected =
@@ -33,7 +33,7 @@ impl Api {
             .with_next_rules(|state| Reader(state).protocol())
             .ok();
         let (underbacked_assets, overdue_merchants) =
-            self.defaults(block_time_ms.max(wmall_runtime::clock::now_ms()));
+            self.shortfalls(block_time_ms.max(wmall_runtime::clock::now_ms()));
         let (seated_offenders, storage_unattested) = self.open_duties();
         let pool = self.node.mempool.len() as u64;
         let Release {
@@ -52,9 +52,9 @@ impl Api {
             persisted_height: self.node.archive.limit_persisted(consensus.persisted),
             view: consensus.view,
             epoch: consensus.epoch,
-            validators: consensus.size as u64,
+            validators: consensus.validator_count as u64,
             connected,
-            state: consensus.doing.to_string(),
+            state: consensus.state.to_string(),
             block_time_ms,
             pool,
             archive_error: self.node.archive.error(),
@@ -63,8 +63,8 @@ impl Api {
             progress: self.node.sync.progress().map(|step| ProgressView {
                 step: step.now.step.into(),
                 done: step.now.done,
-                of: step.now.of,
-                seconds_left: step.left().map(|left| left.as_secs()),
+                of: step.now.total,
+                seconds_left: step.time_left().map(|left| left.as_secs()),
             }),
             release: Some(ReleaseView {
                 version,
@@ -107,7 +107,7 @@ impl Api {
     }
 
     /// Returns the underbacked assets of the basket, and the first merchants with an overdue shortfall.
-    fn defaults(&self, now_ms: u64) -> (Vec<u32>, Vec<String>) {
+    fn shortfalls(&self, now_ms: u64) -> (Vec<u32>, Vec<String>) {
         let state = self.node.ledger.view();
         let basket = reserve::basket(Reader(&state), now_ms)
             .into_iter()
@@ -155,8 +155,8 @@ impl Api {
         let free_bytes = wmall_runtime::volume::free_bytes(&self.node.ledger.directory).ok()?;
         Some(DiskView {
             free_bytes,
-            low: free_bytes < snapshots::RESERVED,
-            full: free_bytes < mempool::RESERVED,
+            low: free_bytes < snapshots::RESERVED_BYTES,
+            full: free_bytes < mempool::RESERVED_DISK_BYTES,
         })
     }
 

@@ -15,7 +15,7 @@ use crate::workers::{PROCESSORS, Workers};
 
 /// Limits on a call that joins a group, in transactions and in bytes. A larger call would delay its
 /// group, so it runs alone within its connection's share of the workers.
-const MAX_COMBINED: usize = 8;
+const MAX_COMBINED_TRANSACTIONS: usize = 8;
 const MAX_COMBINED_BYTES: usize = 4 << 10;
 /// Maximum number of calls in a group.
 const GROUP_CALLS: usize = 64;
@@ -23,7 +23,7 @@ const GROUP_CALLS: usize = 64;
 /// on the disk.
 const MAX_WAIT: Duration = Duration::from_millis(20);
 
-struct Call {
+struct QueuedCall {
     arrived: Instant,
     transactions: Vec<Vec<u8>>,
     source: Source,
@@ -32,7 +32,7 @@ struct Call {
 
 #[derive(Default)]
 struct Queue {
-    calls: VecDeque<Call>,
+    calls: VecDeque<QueuedCall>,
     /// Number of running `drain` tasks.
     workers: usize,
 }
@@ -73,7 +73,7 @@ impl Submissions {
         source: Source,
     ) -> Option<Vec<Submitted>> {
         let bytes: usize = transactions.iter().map(Vec::len).sum();
-        if transactions.len() > MAX_COMBINED || bytes > MAX_COMBINED_BYTES {
+        if transactions.len() > MAX_COMBINED_TRANSACTIONS || bytes > MAX_COMBINED_BYTES {
             let mempool = self.mempool.clone();
             return self
                 .workers
@@ -84,7 +84,7 @@ impl Submissions {
         }
 
         let (results, awaited) = oneshot::channel();
-        self.enqueue(Call {
+        self.enqueue(QueuedCall {
             arrived: Instant::now(),
             transactions,
             source,
@@ -93,7 +93,7 @@ impl Submissions {
         awaited.await.ok()
     }
 
-    fn enqueue(self: &Arc<Self>, call: Call) {
+    fn enqueue(self: &Arc<Self>, call: QueuedCall) {
         let mut queue = self.queue();
         queue.calls.push_back(call);
 

@@ -7,13 +7,13 @@ use jsonrpsee::{PendingSubscriptionSink, SubscriptionMessage, SubscriptionSink};
 use serde::Serialize;
 use wmall_chain_api::{EntryView, PlaceView, Subject};
 
-use super::unread::Unread;
+use super::unread::UnreadResponses;
 use super::{Api, MAX_PER_CALL, unreadable};
 
 /// A subscription ends if its client does not accept a message within this time.
 const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between attempts to fit a message into the client's budget.
-const RETRY: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The JSON-RPC envelope of a notification, without the method, the subscription id and the result.
 const ENVELOPE: &str = r#"{"jsonrpc":"2.0","method":"","params":{"subscription":,"result":}}"#;
 
@@ -39,7 +39,7 @@ impl Api {
                 .as_ref()
                 .is_some_and(|unread| !unread.try_charge(length))
             {
-                tokio::time::sleep(RETRY).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
             sink.send(SubscriptionMessage::from(result)).await.ok()
         };
@@ -53,7 +53,8 @@ impl Api {
     pub(super) async fn stream_history(
         &self,
         pending: PendingSubscriptionSink,
-        (of, from): (Subject, PlaceView),
+        of: Subject,
+        from: PlaceView,
         redact: impl Fn(EntryView) -> EntryView + Send + Sync,
     ) -> SubscriptionResult {
         let index = match self.index() {
@@ -79,11 +80,10 @@ impl Api {
                     Some(unread) => Some(unread.turn_to_build().await),
                     None => None,
                 };
-                let page =
-                    index
-                        .clone()
-                        .history(&self.node.reader, (of.clone(), next), MAX_PER_CALL);
-                let page = self.subscribers.cover(page).await?;
+                let page = index
+                    .clone()
+                    .history(&self.node.reader, of.clone(), next, MAX_PER_CALL);
+                let page = self.subscribers.scope(page).await?;
                 drop(building);
 
                 // The page stays in memory until its last entry is sent. It has each transaction twice.
@@ -92,8 +92,9 @@ impl Api {
                     .iter()
                     .map(|entry| 2 * entry.transaction.0.len())
                     .sum();
-                let reserve =
-                    |unread: &Unread| unread.reserve(bytes).ok_or_else(|| too_slow(next.height));
+                let reserve = |unread: &UnreadResponses| {
+                    unread.reserve(bytes).ok_or_else(|| too_slow(next.height))
+                };
                 let _held = self
                     .unread
                     .as_deref()
@@ -132,7 +133,7 @@ impl Api {
         loop {
             let stable = heights.borrow_and_update().stable;
             while next <= stable {
-                let Some(block) = self.subscribers.cover(self.block_at(next)).await? else {
+                let Some(block) = self.subscribers.scope(self.block_at(next)).await? else {
                     break;
                 };
                 self.notify(&sink, &block, next).await?;

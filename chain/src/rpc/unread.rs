@@ -3,7 +3,7 @@
 //! A response is charged to its client and to a global budget from when it is built until the socket accepts
 //! its last byte. A client is an RPC token, or one connection if the validator has no tokens. A response that
 //! does not fit is replaced by an error. A connection with a backlog is not read from, and it is closed if it
-//! accepts nothing for [`STALL`].
+//! accepts nothing for [`STALL_TIMEOUT`].
 
 use std::collections::VecDeque;
 use std::io;
@@ -21,7 +21,7 @@ use wmall_transport::{Reservation, Room};
 
 const MIB: u64 = 1 << 20;
 /// Limits on the unread response bytes, in total and per client. The largest response is 64 MiB.
-const BYTES: Bounds = Bounds {
+const UNREAD_BYTE_LIMITS: Bounds = Bounds {
     room: 256 * MIB,
     most: 80 * MIB,
     kept: 64 * MIB,
@@ -31,10 +31,10 @@ const BYTES: Bounds = Bounds {
 /// A connection's requests are not read while it has this many unread response bytes, or unread responses.
 const BACKLOG_BYTES: usize = 1 << 20;
 const BACKLOG_RESPONSES: usize = 1024;
-const STALL: Duration = Duration::from_secs(20);
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of large responses being built concurrently: in total, and per connection.
-const BUILDING: usize = 8;
-const BUILDING_EACH: usize = 2;
+const MAX_BUILDING: usize = 8;
+const MAX_BUILDING_PER_CONNECTION: usize = 2;
 /// The error for a response that does not fit.
 pub(super) const OVER_BUDGET: &str = "too many responses are unread; read them and retry";
 
@@ -46,24 +46,24 @@ pub(super) enum Client {
 }
 
 /// The budget of all connections.
-pub(super) struct Budget {
+pub(super) struct ResponseBudget {
     bytes: Room<Client>,
     building: Arc<Semaphore>,
     connections: AtomicU64,
 }
 
-impl Budget {
+impl ResponseBudget {
     pub(super) fn new() -> Self {
         Self {
-            bytes: Room::new(BYTES),
-            building: Arc::new(Semaphore::new(BUILDING)),
+            bytes: Room::new(UNREAD_BYTE_LIMITS),
+            building: Arc::new(Semaphore::new(MAX_BUILDING)),
             connections: AtomicU64::new(0),
         }
     }
 
     /// Starts tracking the unread responses of a new connection. Needs a tokio runtime.
-    pub(super) fn connection(&self) -> Arc<Unread> {
-        let queue = Queue {
+    pub(super) fn connection(&self) -> Arc<UnreadResponses> {
+        let queue = ResponseQueue {
             client: Client::Connection(self.connections.fetch_add(1, Ordering::Relaxed)),
             responses: VecDeque::new(),
             bytes: 0,
@@ -72,10 +72,10 @@ impl Budget {
             wakers: [None, None],
         };
         let building = [
-            Arc::new(Semaphore::new(BUILDING_EACH)),
+            Arc::new(Semaphore::new(MAX_BUILDING_PER_CONNECTION)),
             self.building.clone(),
         ];
-        let unread = Arc::new(Unread {
+        let unread = Arc::new(UnreadResponses {
             budget: self.bytes.clone(),
             building,
             queue: Mutex::new(queue),
@@ -87,14 +87,14 @@ impl Budget {
 }
 
 /// The unread responses of one connection.
-pub(super) struct Unread {
+pub(super) struct UnreadResponses {
     budget: Room<Client>,
     /// Permits for building large responses: this connection's, and the global ones.
     building: [Arc<Semaphore>; 2],
-    queue: Mutex<Queue>,
+    queue: Mutex<ResponseQueue>,
 }
 
-struct Queue {
+struct ResponseQueue {
     client: Client,
     /// The unwritten bytes of each response, oldest first.
     responses: VecDeque<(usize, Reservation<Client>)>,
@@ -109,7 +109,7 @@ struct Queue {
 const READER: usize = 0;
 const WRITER: usize = 1;
 
-impl Queue {
+impl ResponseQueue {
     fn has_backlog(&self) -> bool {
         self.bytes >= BACKLOG_BYTES || self.responses.len() >= BACKLOG_RESPONSES
     }
@@ -125,15 +125,15 @@ impl Queue {
     }
 }
 
-async fn close_when_stalled(unread: Weak<Unread>) {
+async fn close_when_stalled(unread: Weak<UnreadResponses>) {
     loop {
-        tokio::time::sleep(STALL / 4).await;
+        tokio::time::sleep(STALL_TIMEOUT / 4).await;
         let Some(unread) = unread.upgrade() else {
             return;
         };
 
         let mut queue = unread.queue();
-        if queue.bytes > 0 && queue.progress.elapsed() >= STALL {
+        if queue.bytes > 0 && queue.progress.elapsed() >= STALL_TIMEOUT {
             tracing::info!(
                 unread_bytes = queue.bytes,
                 "closed the connection of a client that does not read"
@@ -143,8 +143,8 @@ async fn close_when_stalled(unread: Weak<Unread>) {
     }
 }
 
-impl Unread {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+impl UnreadResponses {
+    fn queue(&self) -> MutexGuard<'_, ResponseQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -254,18 +254,18 @@ impl Unread {
 }
 
 /// A connection whose writes release its unread responses.
-pub(super) struct Metered<S> {
+pub(super) struct MeteredStream<S> {
     pub(super) stream: S,
-    pub(super) unread: Arc<Unread>,
+    pub(super) unread: Arc<UnreadResponses>,
 }
 
-impl<S> Drop for Metered<S> {
+impl<S> Drop for MeteredStream<S> {
     fn drop(&mut self) {
         self.unread.queue().close();
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -278,7 +278,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -316,13 +316,13 @@ mod tests {
 
     const LARGE: usize = 10 << 20;
 
-    fn fill(unread: &Unread) -> usize {
+    fn fill(unread: &UnreadResponses) -> usize {
         (0..100).take_while(|_| unread.try_charge(LARGE)).count()
     }
 
     #[tokio::test]
-    async fn budgets_hold_per_token_and_globally_and_leave_room_for_small_responses() {
-        let budget = Budget::new();
+    async fn token_and_global_budgets_spare_small_responses() {
+        let budget = ResponseBudget::new();
         let connections: Vec<_> = (0..6).map(|_| budget.connection()).collect();
         connections[..2]
             .iter()
@@ -352,10 +352,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn requests_are_not_read_while_responses_are_backed_up() {
-        let unread = Budget::new().connection();
+    async fn response_backlog_pauses_reading() {
+        let unread = ResponseBudget::new().connection();
         let (stream, mut client) = tokio::io::duplex(2 * LARGE);
-        let mut server = Metered {
+        let mut server = MeteredStream {
             stream,
             unread: unread.clone(),
         };

@@ -19,15 +19,15 @@ use tokio_util::io::{InspectReader, InspectWriter};
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress;
 
-use super::dispatch::{Dispatcher, MAX_REQUEST, failure};
+use super::dispatch::{Dispatcher, MAX_REQUEST, error_response};
 
 const PING_EVERY: Duration = Duration::from_secs(30);
 /// A socket is closed if it carries nothing but the server's pings for this long.
-const SILENCE: Duration = Duration::from_secs(70);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(70);
 /// The size of a frame without payload.
 const PING_BYTES: usize = 2;
 /// Maximum number of messages that wait for the socket.
-const QUEUE: usize = 1024;
+const SEND_QUEUE_CAPACITY: usize = 1024;
 
 /// Runs until the socket is closed or fails.
 pub(super) async fn serve(
@@ -46,7 +46,7 @@ pub(super) async fn serve(
     builder.set_max_message_size(MAX_REQUEST);
     let (sender, receiver) = builder.finish();
 
-    let (outgoing, queue) = mpsc::channel(QUEUE);
+    let (outgoing, queue) = mpsc::channel(SEND_QUEUE_CAPACITY);
     let serving = async {
         tokio::select! {
             _ = write(sender, queue) => {}
@@ -54,7 +54,7 @@ pub(super) async fn serve(
         }
     };
     // An error only ends the connection, which the client notices.
-    let _ = progress::timeout(SILENCE, serving).await;
+    let _ = progress::timeout(IDLE_TIMEOUT, serving).await;
 }
 
 async fn write(
@@ -95,7 +95,7 @@ async fn read(
             ))),
             Ok(Incoming::Pong(_)) => {}
             Err(Error::MessageTooLarge { .. }) => {
-                let response = failure("null", reject_too_big_request(MAX_REQUEST as u32));
+                let response = error_response("null", reject_too_big_request(MAX_REQUEST as u32));
                 let _ = outgoing.send(dispatcher.charged(response)).await;
             }
             _ => return,

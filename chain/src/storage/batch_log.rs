@@ -18,10 +18,10 @@ use wmall_ledger::{Malformed, TransactionId, Unsigned, decode, encode};
 use wmall_proto::exact::lower;
 use wmall_rbft::{Batch, ChainId, Digest, Message};
 
-use super::block_log::{log_error, options};
+use super::block_log::{journal_options, log_error};
 use super::decoded_batches::{DecodedBatches, decode_batch};
 use crate::error::RunError;
-use crate::signatures::Identified;
+use crate::signatures::TransactionWithId;
 
 /// Journal record kind of a batch. The record's metadata is the batch digest.
 const BATCH: u8 = 1;
@@ -33,14 +33,14 @@ const MEMORY_BYTES: usize = 32 << 20;
 
 /// A batch with its decoded transactions.
 #[derive(Debug, Clone)]
-pub(crate) struct HeldBatch {
+pub(crate) struct LoadedBatch {
     pub(crate) batch: Batch,
-    pub(crate) transactions: Vec<Identified>,
+    pub(crate) transactions: Vec<TransactionWithId>,
 }
 
-impl HeldBatch {
+impl LoadedBatch {
     /// Decodes a verified batch, unless its transactions are `decoded` already.
-    fn new(batch: Batch, decoded: Option<Vec<Identified>>) -> Result<Self, Malformed> {
+    fn new(batch: Batch, decoded: Option<Vec<TransactionWithId>>) -> Result<Self, Malformed> {
         let transactions = decoded.map_or_else(|| decode_batch(&batch.payload), Ok)?;
         Ok(Self {
             batch,
@@ -51,18 +51,18 @@ impl HeldBatch {
 
 /// Location of a batch in the journal.
 #[derive(Debug, Clone, Copy)]
-struct Place {
+struct BatchPosition {
     segment: u64,
-    payload: u64,
+    payload_offset: u64,
     length: usize,
 }
 
 /// A batch on disk, with its content if that is cached.
 #[derive(Clone)]
-struct Stored {
-    place: Place,
+struct BatchEntry {
+    place: BatchPosition,
     is_open: bool,
-    content: Option<Arc<HeldBatch>>,
+    content: Option<Arc<LoadedBatch>>,
     /// The encoded message, which stays alive while it is being sent to any peer.
     message: Weak<Vec<u8>>,
     /// The first eight bytes of each transaction's id. Computed by the first search while the batch is open.
@@ -84,8 +84,8 @@ impl AsRef<[u8]> for SharedMessage {
     }
 }
 
-impl Stored {
-    fn new(place: Place, content: Option<Arc<HeldBatch>>) -> Self {
+impl BatchEntry {
+    fn new(place: BatchPosition, content: Option<Arc<LoadedBatch>>) -> Self {
         Self {
             place,
             is_open: content.is_some(),
@@ -101,31 +101,31 @@ impl Stored {
 }
 
 #[derive(Default)]
-struct Table {
+struct BatchIndex {
     /// All batches on disk, by digest.
-    stored: BTreeMap<Digest, Stored>,
+    stored: BTreeMap<Digest, BatchEntry>,
     /// Total encoded size of the cached batches, in bytes.
     in_memory: usize,
     /// Number of live batches in each journal segment.
     segments: BTreeMap<u64, usize>,
     /// Number of writes in flight, keyed by the segment that was newest when each write began. The batch may
     /// end up in that segment or in a later one.
-    storing: BTreeMap<u64, usize>,
+    writes_in_flight: BTreeMap<u64, usize>,
 }
 
 /// Durable storage for batches, with a cache of the open ones.
 pub(crate) struct BatchLog {
     pub(crate) decoded: DecodedBatches,
     journal: Journal,
-    table: Arc<Mutex<Table>>,
+    table: Arc<Mutex<BatchIndex>>,
 }
 
-fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
+fn lock(table: &Mutex<BatchIndex>) -> MutexGuard<'_, BatchIndex> {
     table.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Table {
-    fn insert(&mut self, digest: Digest, stored: Stored) {
+impl BatchIndex {
+    fn insert(&mut self, digest: Digest, stored: BatchEntry) {
         // A batch that was removed and received again is in two segments. The later copy wins.
         self.remove(&digest);
         self.in_memory += stored.bytes_in_memory();
@@ -134,7 +134,7 @@ impl Table {
     }
 
     /// Marks a batch as open and caches its content if it fits. With `None`, closes the batch and evicts it.
-    fn set_content(&mut self, digest: &Digest, content: Option<Arc<HeldBatch>>) {
+    fn set_content(&mut self, digest: &Digest, content: Option<Arc<LoadedBatch>>) {
         let Some(stored) = self.stored.get_mut(digest) else {
             return;
         };
@@ -147,10 +147,10 @@ impl Table {
     }
 
     fn finish_write(&mut self, newest: u64) {
-        if let Some(count) = self.storing.get_mut(&newest) {
+        if let Some(count) = self.writes_in_flight.get_mut(&newest) {
             *count -= 1;
             if *count == 0 {
-                self.storing.remove(&newest);
+                self.writes_in_flight.remove(&newest);
             }
         }
     }
@@ -160,8 +160,8 @@ impl Table {
             return;
         };
         lower(&mut self.in_memory, stored.bytes_in_memory());
-        if let Some(wanted) = self.segments.get_mut(&stored.place.segment) {
-            lower(wanted, 1);
+        if let Some(live_batches) = self.segments.get_mut(&stored.place.segment) {
+            lower(live_batches, 1);
         }
     }
 }
@@ -169,8 +169,8 @@ impl Table {
 impl BatchLog {
     /// Opens the log and indexes its batches, without loading their contents.
     pub(crate) fn open(disk: Arc<dyn Disk>, chain: &ChainId) -> Result<Self, RunError> {
-        let mut table = Table::default();
-        let options = options(chain, "batches", SEGMENT_BYTES, QUEUE_BYTES);
+        let mut table = BatchIndex::default();
+        let options = journal_options(chain, "batches", SEGMENT_BYTES, QUEUE_BYTES);
         let journal = Journal::open(disk, options, |found| {
             let digest = Digest(
                 found
@@ -180,12 +180,12 @@ impl BatchLog {
             );
             let segment = found.position.segment;
             let payload = found.payload_offset;
-            let place = Place {
+            let place = BatchPosition {
                 segment,
-                payload,
+                payload_offset: payload,
                 length: found.payload_length as usize,
             };
-            table.insert(digest, Stored::new(place, None));
+            table.insert(digest, BatchEntry::new(place, None));
             Ok(())
         });
         let journal = journal.map_err(|e| log_error("batches", e))?;
@@ -218,14 +218,14 @@ impl BatchLog {
             ..Record::default()
         };
 
-        let newest = self.newest();
-        *lock(&table).storing.entry(newest).or_default() += 1;
+        let newest = self.newest_segment();
+        *lock(&table).writes_in_flight.entry(newest).or_default() += 1;
 
         let decoded = self.decoded.remove(&digest);
         self.journal.append(vec![record], move |written| {
             // Decode on the journal's thread, to keep the work off the consensus task.
             let held = written
-                .map(|positions| (positions.first().copied(), HeldBatch::new(batch, decoded)));
+                .map(|positions| (positions.first().copied(), LoadedBatch::new(batch, decoded)));
             let outcome = held.map(|(position, held)| match held {
                 Ok(held) => {
                     let position = position.unwrap_or(Position {
@@ -233,13 +233,13 @@ impl BatchLog {
                         offset: 0,
                     });
                     let payload = Journal::payload_offset(position, digest.0.len());
-                    let place = Place {
+                    let place = BatchPosition {
                         segment: position.segment,
-                        payload,
+                        payload_offset: payload,
                         length,
                     };
                     // The consensus engine inspects the batch next, and then decides whether it stays cached.
-                    lock(&table).insert(digest, Stored::new(place, Some(Arc::new(held))));
+                    lock(&table).insert(digest, BatchEntry::new(place, Some(Arc::new(held))));
                 }
                 Err(error) => tracing::error!(
                     name: "a_batch_that_was_checked_can_t_be_read",
@@ -253,7 +253,7 @@ impl BatchLog {
         });
     }
 
-    fn newest(&self) -> u64 {
+    fn newest_segment(&self) -> u64 {
         self.journal.segments().last().copied().unwrap_or(0)
     }
 
@@ -263,11 +263,11 @@ impl BatchLog {
     }
 
     /// Returns a stored batch with its transactions, from the cache or from disk.
-    pub(crate) fn get(&self, digest: &Digest) -> Option<Arc<HeldBatch>> {
-        let Stored { place, content, .. } = self.stored(digest)?;
+    pub(crate) fn get(&self, digest: &Digest) -> Option<Arc<LoadedBatch>> {
+        let BatchEntry { place, content, .. } = self.stored(digest)?;
         // The transactions were verified on receipt.
         content.or_else(|| {
-            HeldBatch::new(self.read(digest, place)?, None)
+            LoadedBatch::new(self.read(digest, place)?, None)
                 .ok()
                 .map(Arc::new)
         })
@@ -276,23 +276,23 @@ impl BatchLog {
     /// Returns a stored batch, encoded as a message for a peer. May read from disk.
     pub(crate) fn message(&self, digest: &Digest) -> Option<Bytes> {
         let from_disk =
-            || Some(self.share(digest, &self.read(digest, self.stored(digest)?.place)?));
+            || Some(self.encode_shared(digest, &self.read(digest, self.stored(digest)?.place)?));
         self.message_in_memory(digest).or_else(from_disk)
     }
 
     /// Like [`Self::message`], but returns `None` instead of reading from disk.
     pub(crate) fn message_in_memory(&self, digest: &Digest) -> Option<Bytes> {
-        let Stored {
+        let BatchEntry {
             content, message, ..
         } = self.stored(digest)?;
         message
             .upgrade()
             .map(SharedMessage::bytes)
-            .or_else(|| Some(self.share(digest, &content?.batch)))
+            .or_else(|| Some(self.encode_shared(digest, &content?.batch)))
     }
 
     /// Encodes a batch as a message. All peers share the one copy for as long as a send is in flight.
-    fn share(&self, digest: &Digest, batch: &Batch) -> Bytes {
+    fn encode_shared(&self, digest: &Digest, batch: &Batch) -> Bytes {
         let message = Arc::new(Message::encode_batch(batch));
         if let Some(stored) = lock(&self.table).stored.get_mut(digest) {
             stored.message = Arc::downgrade(&message);
@@ -305,18 +305,18 @@ impl BatchLog {
         Some(self.stored(digest)?.place.length)
     }
 
-    fn stored(&self, digest: &Digest) -> Option<Stored> {
+    fn stored(&self, digest: &Digest) -> Option<BatchEntry> {
         lock(&self.table).stored.get(digest).cloned()
     }
 
     fn read(
         &self,
         digest: &Digest,
-        Place {
+        BatchPosition {
             segment,
-            payload,
+            payload_offset: payload,
             length,
-        }: Place,
+        }: BatchPosition,
     ) -> Option<Batch> {
         let read = self
             .journal
@@ -386,7 +386,7 @@ impl BatchLog {
     }
 
     /// Marks a batch as open, and caches its content if it fits.
-    pub(crate) fn load(&self, digest: &Digest, held: Arc<HeldBatch>) {
+    pub(crate) fn load(&self, digest: &Digest, held: Arc<LoadedBatch>) {
         lock(&self.table).set_content(digest, Some(held));
     }
 
@@ -404,15 +404,15 @@ impl BatchLog {
         let mut table = lock(&self.table);
         digests.iter().for_each(|digest| table.remove(digest));
 
-        let newest = self.newest();
+        let newest = self.newest_segment();
         // Keep every segment that a write in flight may still land in.
         let newest = table
-            .storing
+            .writes_in_flight
             .first_key_value()
             .map_or(newest, |(oldest, _)| newest.min(*oldest));
-        let empty = table
-            .segments
-            .extract_if(.., |segment, wanted| *wanted == 0 && *segment < newest);
+        let empty = table.segments.extract_if(.., |segment, live_batches| {
+            *live_batches == 0 && *segment < newest
+        });
 
         for (segment, _) in empty.collect::<Vec<_>>() {
             if let Err(error) = self.journal.retire(segment) {
@@ -436,7 +436,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn open_batches_beyond_the_memory_limit_are_not_cached() {
+    fn open_batches_over_memory_limit_are_not_cached() {
         let chain = ChainId(Digest([3; 32]));
         let key = KeyFile::generate().unwrap();
         let log = BatchLog::open(Arc::new(SimDisk::new()), &chain).unwrap();

@@ -26,18 +26,18 @@ use crate::error::RunError;
 
 /// Journal record kind of a block. The record's metadata is the block's height and hash.
 const BLOCK: u8 = 1;
-const META: usize = 8 + 32;
+const META_BYTES: usize = 8 + 32;
 const SEGMENT_BYTES: u64 = 128 << 20;
 const QUEUE_BYTES: usize = 256 << 20;
 /// Index keys: the prefixes for block positions and for subtree roots, and the key of the journal position at
 /// which replay starts.
-const PLACES: u8 = b'b';
+const POSITIONS: u8 = b'b';
 const SUBTREES: u8 = b's';
 const REPLAY_FROM: &[u8] = b"r";
 /// Index key that is set once the index has the history that precedes the journal.
 const HISTORY_LOADED: &[u8] = b"w";
 /// Name of the file that records the height of the first retained block.
-const FIRST: &str = "first-block";
+const FIRST_BLOCK_FILE: &str = "first-block";
 /// Maximum number of index keys in one scan or write.
 const KEYS_PER_BATCH: usize = 10_000;
 
@@ -51,30 +51,30 @@ struct BlockPosition {
 }
 
 /// A block append in flight. Complete it with [`BlockLog::finish`].
-pub(crate) struct Appending {
+pub(crate) struct PendingAppend {
     height: u64,
     hash: Digest,
     length: u32,
-    written: Written,
+    written: WriteState,
 }
 
 /// State of a block's journal write.
-enum Written {
+enum WriteState {
     /// The log already had the block, so nothing was written.
     Known,
     Awaited(Receiver<Result<Vec<Position>, AppendError>>),
     Ended(Result<Vec<Position>, AppendError>),
 }
 
-impl Appending {
+impl PendingAppend {
     /// Whether the write has completed, so that [`BlockLog::finish`] will not wait for it.
     pub(crate) fn is_written(&mut self) -> bool {
-        if let Written::Awaited(written) = &self.written
+        if let WriteState::Awaited(written) = &self.written
             && let Ok(outcome) = written.try_recv()
         {
-            self.written = Written::Ended(outcome);
+            self.written = WriteState::Ended(outcome);
         }
-        !matches!(self.written, Written::Awaited(_))
+        !matches!(self.written, WriteState::Awaited(_))
     }
 }
 
@@ -87,8 +87,8 @@ pub(crate) struct BlockLog {
     first: AtomicU64,
 }
 
-fn place_key(height: u64) -> Vec<u8> {
-    [&[PLACES][..], &height.to_be_bytes()].concat()
+fn position_key(height: u64) -> Vec<u8> {
+    [&[POSITIONS][..], &height.to_be_bytes()].concat()
 }
 
 fn height_of(place_key: &[u8]) -> Option<Sequence> {
@@ -97,7 +97,10 @@ fn height_of(place_key: &[u8]) -> Option<Sequence> {
 }
 
 /// Builds the history tree over `leaves`, starting at leaf 0, and writes its complete subtrees to the index.
-fn learn(index: &dyn Store, leaves: impl Iterator<Item = Digest>) -> Result<(), StoreError> {
+fn index_history(
+    index: &dyn Store,
+    leaves: impl Iterator<Item = Digest>,
+) -> Result<(), StoreError> {
     let mut builder = TreeBuilder::default();
     let mut changes = Changes::new();
     for leaf in leaves {
@@ -141,9 +144,10 @@ impl Subtrees for IndexSubtrees<'_> {
 }
 
 /// Adds a block to the index, and makes it the starting point of the next replay. Idempotent.
-fn enter(
+fn index_block(
     index: &dyn Store,
-    (height, place): (u64, BlockPosition),
+    height: u64,
+    place: BlockPosition,
     position: Position,
 ) -> Result<(), StoreError> {
     let mut changes = Changes::new();
@@ -158,7 +162,7 @@ fn enter(
     };
 
     add(&mut changes, height, &place.hash)?;
-    changes.insert(place_key(height), Some(encode(&place)));
+    changes.insert(position_key(height), Some(encode(&place)));
     changes.insert(
         REPLAY_FROM.to_vec(),
         Some(encode(&(position.segment, position.offset))),
@@ -177,8 +181,9 @@ impl BlockLog {
         chain: &ChainId,
         history: impl Fn() -> Option<I>,
     ) -> Result<Self, RunError> {
-        let unreadable = |e| RunError::Folders(format!("{}/{FIRST}: {e}", directory.display()));
-        let first = match std::fs::read_to_string(directory.join(FIRST)) {
+        let unreadable =
+            |e| RunError::Folders(format!("{}/{FIRST_BLOCK_FILE}: {e}", directory.display()));
+        let first = match std::fs::read_to_string(directory.join(FIRST_BLOCK_FILE)) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => 1,
             read => read
                 .map_err(unreadable)?
@@ -188,16 +193,16 @@ impl BlockLog {
                 .map_err(unreadable)?,
         };
 
-        let view = directory.join("index");
-        let store = match LsmStore::open_trusted(&view) {
+        let index_path = directory.join("index");
+        let store = match LsmStore::open_trusted(&index_path) {
             Some(store) => store,
-            None => LsmStore::create_anew(&view)?,
+            None => LsmStore::create_anew(&index_path)?,
         };
         let index: Box<dyn Store> = Box::new(Buffered::new(store));
 
         if index.get(HISTORY_LOADED)?.is_none() {
             index.clear()?;
-            history().map_or(Ok(()), |leaves| learn(&*index, leaves))?;
+            history().map_or(Ok(()), |leaves| index_history(&*index, leaves))?;
             index.apply(&Changes::from([(
                 HISTORY_LOADED.to_vec(),
                 Some(Vec::new()),
@@ -226,12 +231,12 @@ impl BlockLog {
             .and_then(|bytes| decode(&bytes).ok());
         let options = Options {
             replay_from: from.map(|(segment, offset)| Position { segment, offset }),
-            ..options(chain, "blocks", SEGMENT_BYTES, QUEUE_BYTES)
+            ..journal_options(chain, "blocks", SEGMENT_BYTES, QUEUE_BYTES)
         };
         let mut has_replayed = false;
         let journal = Journal::open(disk.clone(), options, |found| {
             has_replayed = true;
-            let (height, place) = place_of(&found).ok_or("record is not a block")?;
+            let (height, place) = position_of(&found).ok_or("record is not a block")?;
 
             // If the previous block is missing, its write failed for lack of space while this
             // block's write succeeded. Skip this block: both will be appended again, in order.
@@ -241,7 +246,7 @@ impl BlockLog {
             if before.is_none() {
                 return Ok(());
             }
-            enter(&*index, (height, place), found.position).map_err(|e| e.to_string())
+            index_block(&*index, height, place, found.position).map_err(|e| e.to_string())
         });
         let journal = journal.map_err(|e| log_error("blocks", e))?;
 
@@ -271,7 +276,7 @@ impl BlockLog {
         last: Sequence,
         leaves: impl Iterator<Item = Digest>,
     ) -> Result<(), RunError> {
-        learn(&*self.index, leaves)?;
+        index_history(&*self.index, leaves)?;
         // The next block builds on these subtrees. They must be durable before it is, or replay after a crash
         // would not find them.
         self.index.flush();
@@ -282,15 +287,19 @@ impl BlockLog {
     /// Durably records the first retained block, and removes the positions of older blocks from the index.
     fn keep_from(&self, first: Sequence) -> Result<(), RunError> {
         let text = format!("{}\n", first.0);
-        let noted = write_durably(&self.directory, FIRST, text.as_bytes(), 0o644);
-        noted
-            .map_err(|e| RunError::Folders(format!("{}/{FIRST}: {e}", self.directory.display())))?;
+        let noted = write_durably(&self.directory, FIRST_BLOCK_FILE, text.as_bytes(), 0o644);
+        noted.map_err(|e| {
+            RunError::Folders(format!(
+                "{}/{FIRST_BLOCK_FILE}: {e}",
+                self.directory.display()
+            ))
+        })?;
         self.first.store(first.0, Ordering::Relaxed);
 
         loop {
             let page = self
                 .index
-                .scan(&[PLACES], None, KEYS_PER_BATCH)?
+                .scan(&[POSITIONS], None, KEYS_PER_BATCH)?
                 .into_iter()
                 .map(|(key, _)| key);
             let gone = page.take_while(|key| height_of(key).is_some_and(|height| height < first));
@@ -356,12 +365,12 @@ impl BlockLog {
 
     /// Whether the log extends to `height`: it either has that block or starts after it.
     pub(crate) fn reaches(&self, height: Sequence) -> Result<bool, StoreError> {
-        Ok(height < self.first() || self.place(height.0)?.is_some())
+        Ok(height < self.first() || self.position(height.0)?.is_some())
     }
 
     /// Prunes the blocks below `before`. Their leaves stay in the history tree, so they can still be proven.
     pub(crate) fn prune(&self, before: Sequence) -> Result<(), RunError> {
-        let Some(place) = self.place(before.0)? else {
+        let Some(place) = self.position(before.0)? else {
             return Ok(());
         };
 
@@ -376,32 +385,32 @@ impl BlockLog {
         })
     }
 
-    fn place(&self, height: u64) -> Result<Option<BlockPosition>, StoreError> {
+    fn position(&self, height: u64) -> Result<Option<BlockPosition>, StoreError> {
         if height < self.first().0 {
             return Ok(None);
         }
         Ok(self
             .index
-            .get(&place_key(height))?
+            .get(&position_key(height))?
             .and_then(|bytes| decode(&bytes).ok()))
     }
 
     /// Returns the hash of the block at `height`, or `None` if the log does not have that block.
     pub(crate) fn hash(&self, height: u64) -> Result<Option<Digest>, StoreError> {
-        Ok(self.place(height)?.map(|place| place.hash))
+        Ok(self.position(height)?.map(|place| place.hash))
     }
 
     /// Starts appending the next block, which becomes part of the log with [`Self::finish`]. Writes nothing
     /// if the log already has the block, as happens after a restart.
-    pub(crate) fn begin(&self, block: &StoredBlock) -> Result<Appending, RunError> {
+    pub(crate) fn begin(&self, block: &StoredBlock) -> Result<PendingAppend, RunError> {
         let height = block.header.sequence.0;
         let hash = block.header.hash();
         if self.hash(height)? == Some(hash) {
-            return Ok(Appending {
+            return Ok(PendingAppend {
                 height,
                 hash,
                 length: 0,
-                written: Written::Known,
+                written: WriteState::Known,
             });
         }
 
@@ -421,47 +430,47 @@ impl BlockLog {
             let _ = sender.send(outcome);
         });
 
-        Ok(Appending {
+        Ok(PendingAppend {
             height,
             hash,
             length,
-            written: Written::Awaited(written),
+            written: WriteState::Awaited(written),
         })
     }
 
     /// Waits until a block is durable, then adds it to the index. Blocks must be finished in order of height.
-    pub(crate) fn finish(&self, appending: Appending) -> Result<(), RunError> {
-        let Appending {
+    pub(crate) fn finish(&self, appending: PendingAppend) -> Result<(), RunError> {
+        let PendingAppend {
             height,
             hash,
             length,
             written,
         } = appending;
         let outcome = match written {
-            Written::Known => return Ok(()),
-            Written::Awaited(written) => written.recv().unwrap_or(Err(AppendError::Closed)),
-            Written::Ended(outcome) => outcome,
+            WriteState::Known => return Ok(()),
+            WriteState::Awaited(written) => written.recv().unwrap_or(Err(AppendError::Closed)),
+            WriteState::Ended(outcome) => outcome,
         };
         let positions = outcome.map_err(|e| write_error("blocks", &e))?;
         let Some(&position) = positions.first() else {
             return Ok(());
         };
 
-        let payload = Journal::payload_offset(position, META);
+        let payload = Journal::payload_offset(position, META_BYTES);
         let place = BlockPosition {
             segment: position.segment,
             payload,
             length,
             hash,
         };
-        Ok(enter(&*self.index, (height, place), position)?)
+        Ok(index_block(&*self.index, height, place, position)?)
     }
 
     /// Reads the block at `height`. Returns `None` if it has been pruned or has not been appended yet.
     pub(crate) fn read(&self, height: Sequence) -> Result<Option<StoredBlock>, StateError> {
         let failed =
             |e: &dyn std::fmt::Display| StateError(format!("cannot read block {height}: {e}"));
-        let Some(place) = self.place(height.0).map_err(|e| failed(&e))? else {
+        let Some(place) = self.position(height.0).map_err(|e| failed(&e))? else {
             return Ok(None);
         };
 
@@ -507,7 +516,7 @@ impl BlockLog {
 }
 
 /// Returns the height and position of a replayed record, or `None` if it is not a block.
-fn place_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
+fn position_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
     let (height, hash) = found.meta.split_first_chunk::<8>()?;
     let hash = Digest(hash.try_into().ok()?);
     let segment = found.position.segment;
@@ -525,7 +534,7 @@ fn place_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
 }
 
 /// Returns the journal options for the vote, batch or block log.
-pub(crate) fn options(
+pub(crate) fn journal_options(
     chain: &ChainId,
     log: &str,
     segment_bytes: u64,
@@ -593,7 +602,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_after_a_failed_write_are_appended_again_after_a_restart() {
+    fn blocks_after_failed_write_are_appended_again() {
         let directory = tempfile::tempdir().unwrap();
         let chain = ChainId(Digest([7; 32]));
         let disk = SimDisk::new();
@@ -626,7 +635,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
+    fn index_ahead_of_journal_is_rebuilt() {
         let chain = ChainId(Digest([7; 32]));
         let open = |directory: &Path, disk: &SimDisk| {
             BlockLog::open(directory, Arc::new(disk.clone()), &chain, || {

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use wmall_ledger::{Malformed, Transaction, split_batch};
 use wmall_rbft::Digest;
 
-use crate::signatures::Identified;
+use crate::signatures::TransactionWithId;
 
 /// Limits above which the oldest entries are evicted. Eviction is needed because consensus does not
 /// store every batch.
@@ -15,7 +15,7 @@ const MAX_BATCHES: usize = 128;
 const MAX_PAYLOAD_BYTES: usize = 8 << 20;
 
 /// Decodes the payload of a batch whose transactions were verified earlier.
-pub(crate) fn decode_batch(payload: &[u8]) -> Result<Vec<Identified>, Malformed> {
+pub(crate) fn decode_batch(payload: &[u8]) -> Result<Vec<TransactionWithId>, Malformed> {
     split_batch(payload)?
         .into_iter()
         .map(Transaction::read)
@@ -25,7 +25,7 @@ pub(crate) fn decode_batch(payload: &[u8]) -> Result<Vec<Identified>, Malformed>
 struct Entry {
     digest: Digest,
     payload_bytes: usize,
-    transactions: Vec<Identified>,
+    transactions: Vec<TransactionWithId>,
 }
 
 #[derive(Default)]
@@ -40,7 +40,7 @@ impl DecodedBatches {
         &self,
         digest: Digest,
         payload_bytes: usize,
-        transactions: Vec<Identified>,
+        transactions: Vec<TransactionWithId>,
     ) {
         let mut entries = self.entries();
         entries.push_back(Entry {
@@ -60,7 +60,7 @@ impl DecodedBatches {
         }
     }
 
-    pub(super) fn remove(&self, digest: &Digest) -> Option<Vec<Identified>> {
+    pub(super) fn remove(&self, digest: &Digest) -> Option<Vec<TransactionWithId>> {
         let mut entries = self.entries();
         let at = entries.iter().position(|entry| entry.digest == *digest)?;
         entries.remove(at).map(|entry| entry.transactions)

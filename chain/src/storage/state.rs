@@ -54,10 +54,10 @@ pub(crate) struct LedgerState {
     recent: Arc<Writes>,
     head: Head,
     /// The last block in the database. After [`Self::settle`], it is ahead of the stable checkpoint.
-    stored: Sequence,
+    stored_height: Sequence,
     stable: Option<CertifiedCheckpoint>,
     /// Previous stable checkpoints, for peers that learn of a checkpoint and request it shortly afterwards.
-    former: VecDeque<Checkpoint>,
+    previous_checkpoints: VecDeque<Checkpoint>,
     /// See [`Self::take_changed_products`].
     changed_products: Mutex<Option<BTreeSet<u32>>>,
 }
@@ -191,10 +191,10 @@ impl LedgerState {
             generation: Arc::default(),
             layers,
             recent: Arc::default(),
-            stored: head.sequence,
+            stored_height: head.sequence,
             head,
             stable,
-            former,
+            previous_checkpoints: former,
             changed_products: Mutex::default(),
         }
     }
@@ -215,7 +215,7 @@ impl LedgerState {
         let stable = self
             .stable()
             .map_or(0, |stable| stable.checkpoint.sequence.0);
-        self.stored.0 > stable
+        self.stored_height.0 > stable
     }
 
     /// Whether the state is exactly at a certified checkpoint, with no later block applied.
@@ -301,7 +301,8 @@ impl LedgerState {
     pub(crate) fn replace(
         &mut self,
         new: NewState,
-        (certified, ends): (&CertifiedCheckpoint, &[CertifiedCheckpoint]),
+        certified: &CertifiedCheckpoint,
+        ends: &[CertifiedCheckpoint],
     ) -> Result<(), StateError> {
         let checkpoint = &certified.checkpoint;
         if update(&StablePages(&*new.0), &Writes::new())?.root != checkpoint.state {
@@ -337,10 +338,10 @@ impl LedgerState {
 
         self.upper = Arc::default();
         self.changed_products = Mutex::default();
-        self.stored = head.sequence;
+        self.stored_height = head.sequence;
         self.head = head;
         self.stable = Some(certified.clone());
-        (self.recent, self.layers, self.former) = Default::default();
+        (self.recent, self.layers, self.previous_checkpoints) = Default::default();
         Ok(())
     }
 
@@ -364,7 +365,7 @@ impl LedgerState {
         let stable = self.stable.iter().map(|stable| &stable.checkpoint);
         if let Some(found) = above
             .chain(stable)
-            .chain(&self.former)
+            .chain(&self.previous_checkpoints)
             .find(|c| c.sequence == sequence)
         {
             return Ok(Some(found.clone()));
@@ -380,7 +381,7 @@ impl LedgerState {
     /// Returns the heights of the stable checkpoint and of those shortly before it.
     pub(crate) fn recent_checkpoints(&self) -> Vec<Sequence> {
         let stable = self.stable.iter().map(|stable| &stable.checkpoint);
-        self.former
+        self.previous_checkpoints
             .iter()
             .chain(stable)
             .map(|checkpoint| checkpoint.sequence)
@@ -389,11 +390,11 @@ impl LedgerState {
 
     /// Applies a block's writes. Returns the digest that identifies the resulting state: the checkpoint's
     /// digest at a checkpoint boundary, otherwise the block's hash.
-    pub(crate) fn add(
+    pub(crate) fn apply_block(
         &mut self,
         header: &Header,
         writes: Writes,
-        boundary: bool,
+        is_checkpoint: bool,
     ) -> Result<Digest, StateError> {
         let Header {
             sequence,
@@ -422,7 +423,7 @@ impl LedgerState {
         }
 
         Arc::make_mut(&mut self.recent).extend(writes);
-        if !boundary {
+        if !is_checkpoint {
             return Ok(hash);
         }
 
@@ -465,13 +466,16 @@ impl LedgerState {
         changes.insert(STABLE.to_vec(), Some(bytes));
         self.store.apply_owned(changes)?;
 
-        self.former.extend(
+        self.previous_checkpoints.extend(
             self.stable
                 .replace(certified)
                 .map(|before| before.checkpoint),
         );
-        let too_many = self.former.len().saturating_sub(PREVIOUS_CHECKPOINTS_KEPT);
-        self.former.drain(..too_many);
+        let too_many = self
+            .previous_checkpoints
+            .len()
+            .saturating_sub(PREVIOUS_CHECKPOINTS_KEPT);
+        self.previous_checkpoints.drain(..too_many);
         Ok(())
     }
 
@@ -501,7 +505,7 @@ impl LedgerState {
             self.upper.note(&pages);
             changes.append(&mut to_changes(Arc::unwrap_or_clone(pages)));
             set_head(&mut changes, &head);
-            self.stored = head.sequence;
+            self.stored_height = head.sequence;
         }
 
         changes

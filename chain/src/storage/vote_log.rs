@@ -13,7 +13,7 @@ use bytes::Bytes;
 use wmall_journal::{AppendError, Disk, Journal, Position, Record as Entry};
 use wmall_rbft::{ChainId, Durable, Nonce, PublicKey, Record, ValidatorSet, View};
 
-use super::block_log::{log_error, options, write_error};
+use super::block_log::{journal_options, log_error, write_error};
 use crate::error::RunError;
 
 /// Subdirectory of the data directory that holds the vote log.
@@ -43,7 +43,7 @@ pub(crate) struct VoteLog {
 
 /// Whose votes a log contained when it was opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Held {
+pub(crate) enum LogContents {
     /// The log is empty.
     Nothing,
     /// All records belong to this validator's key.
@@ -55,7 +55,7 @@ pub(crate) enum Held {
 /// Rebuilds the durable consensus state from the log's records.
 struct Replay {
     /// The genesis validator set, from which every replay starts.
-    first: ValidatorSet,
+    genesis_set: ValidatorSet,
     durable: Durable,
     /// The state built from a compaction whose end marker has not been read yet.
     compacted: Option<Durable>,
@@ -79,7 +79,7 @@ impl Replay {
             }
             COMPACTED => {
                 self.compacted
-                    .get_or_insert_with(|| Durable::new(self.first.clone()))
+                    .get_or_insert_with(|| Durable::new(self.genesis_set.clone()))
                     .apply(&record);
             }
             other => return Err(format!("unknown record kind {other}")),
@@ -92,17 +92,18 @@ impl VoteLog {
     /// Opens and replays the log of the validator with key `owner`. Also returns whose votes it contained.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
-        (chain, owner): (&ChainId, PublicKey),
+        chain: &ChainId,
+        owner: PublicKey,
         first: &ValidatorSet,
-    ) -> Result<(Self, Held), RunError> {
-        let options = options(chain, "votes", SEGMENT_BYTES, QUEUE_BYTES);
+    ) -> Result<(Self, LogContents), RunError> {
+        let options = journal_options(chain, "votes", SEGMENT_BYTES, QUEUE_BYTES);
         let mut replay = Replay {
-            first: first.clone(),
+            genesis_set: first.clone(),
             durable: Durable::new(first.clone()),
             compacted: None,
         };
         let mut written = 0;
-        let mut held = Held::Nothing;
+        let mut held = LogContents::Nothing;
         let reader = disk.clone();
 
         let journal = Journal::open(disk, options, |found| {
@@ -110,10 +111,10 @@ impl VoteLog {
             written += u64::from(found.payload_length);
             // Records written by older releases carry no key.
             let is_own = found.meta.is_empty() || found.meta == owner;
-            held = if is_own && held != Held::Foreign {
-                Held::Own
+            held = if is_own && held != LogContents::Foreign {
+                LogContents::Own
             } else {
-                Held::Foreign
+                LogContents::Foreign
             };
             replay.add(found.kind, &payload)
         });
@@ -191,12 +192,12 @@ impl VoteLog {
         *amnesia = rejoining;
         (*accepted, *prepared, *committed) = Default::default();
 
-        let written = self.journal.append_and_wait(self.compacted());
+        let written = self.journal.append_and_wait(self.compaction_entries());
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
     }
 
     /// Returns the journal entries of a compaction, which replace all earlier entries.
-    fn compacted(&self) -> Vec<Entry> {
+    fn compaction_entries(&self) -> Vec<Entry> {
         let records = self.durable.records();
         let entries = records
             .iter()
@@ -207,7 +208,7 @@ impl VoteLog {
     /// Compacts the log, and deletes the old segments once the new records are durable.
     fn compact(&mut self) {
         self.written = 0;
-        let entries = self.compacted();
+        let entries = self.compaction_entries();
         let journal = Arc::downgrade(&self.journal);
         self.journal.append(entries, move |written| {
             // A failure fences the journal, so the next append reports it.
@@ -264,7 +265,7 @@ mod tests {
 
         for round in 0..8 {
             let (mut log, _) =
-                VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
+                VoteLog::open(Arc::new(disk.clone()), &CHAIN, [1; 32], &set).unwrap();
             assert_eq!(log.durable().view, View(round));
 
             // Force a compaction on the next append.
@@ -284,10 +285,9 @@ mod tests {
             drop(log);
             disk = disk.crash(Crash::Tear, round);
 
-            let (log, held) =
-                VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
+            let (log, held) = VoteLog::open(Arc::new(disk.clone()), &CHAIN, [1; 32], &set).unwrap();
             assert_eq!(log.durable().records(), before);
-            assert_eq!(held, Held::Own);
+            assert_eq!(held, LogContents::Own);
         }
     }
 }

@@ -25,9 +25,9 @@ use super::verifier::{ProvenBlock, TrustedCheckpoint};
 use crate::archive::buckets::Buckets;
 use crate::archive::candidates::{MAX_CANDIDATES, NameSet, StoredFile};
 use crate::archive::error::ArchiveError;
-use crate::archive::proofs::{follow, read_proof};
+use crate::archive::proofs::{follow_epochs, read_proof};
 use crate::storage::ledger::Ledger;
-use crate::storage::snapshots::{Fetching, LocalSnapshot, NextFile};
+use crate::storage::snapshots::{LocalSnapshot, NextFile, SnapshotDownload};
 
 /// Lag, in blocks, from which the archive is used. A peer can deliver a smaller gap in about one response.
 const MIN_ARCHIVE_LAG: u64 = 256;
@@ -41,7 +41,7 @@ const CANDIDATE_SEARCH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How far ahead a checkpoint must be for blocks to be fetched from the archive.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Distance {
+pub(crate) enum MinimumLag {
     /// Use the archive only for a large gap. Peers deliver a small one.
     Far,
     /// Use the archive for any gap, because no peer may have the blocks.
@@ -53,12 +53,12 @@ pub(crate) enum Distance {
 type ProvenCheckpoint = (CertifiedCheckpoint, Vec<CertifiedCheckpoint>, LightClient);
 
 /// The archive as a source of snapshots and blocks for catching up.
-pub(crate) struct Recovery {
+pub(crate) struct ArchiveRecovery {
     pub(super) rule: ArchiveRule,
     pub(super) store: ClientConfig,
     pub(super) directory: PathBuf,
     /// A light client that trusts the genesis validators.
-    first: LightClient,
+    genesis_client: LightClient,
     known: Mutex<ArchiveMemory>,
 }
 
@@ -69,10 +69,10 @@ pub(super) struct ArchiveMemory {
     /// Files whose content does not match their names.
     pub(super) invalid: NameSet,
     /// After a failure, the earliest time at which to use the archive again.
-    asked_from: Option<Instant>,
+    retry_at: Option<Instant>,
 }
 
-impl Recovery {
+impl ArchiveRecovery {
     pub(crate) fn new((rule, store): (ArchiveRule, ClientConfig), ledger: &Ledger) -> Self {
         let directory = &ledger.directory;
         let client = ledger.client.clone();
@@ -80,11 +80,11 @@ impl Recovery {
             rule,
             store,
             directory: directory.join("archive"),
-            first: client.clone(),
+            genesis_client: client.clone(),
             known: Mutex::new(ArchiveMemory {
                 client,
                 invalid: NameSet::default(),
-                asked_from: None,
+                retry_at: None,
             }),
         }
     }
@@ -93,14 +93,15 @@ impl Recovery {
     /// closer than `least` requires.
     pub(crate) async fn advance(
         &self,
-        (wanted, least): (Sequence, Distance),
+        wanted: Sequence,
+        least: MinimumLag,
         syncer: &Syncer,
     ) -> Result<(), ArchiveError> {
         let head = || syncer.ledger.state().head().sequence;
         // When adopting the history that was found in the archive at start, use the archive for any gap.
         let is_adopting = syncer.consensus.adopting().is_some();
         let least = match least {
-            Distance::Far if !is_adopting => self.rule.blocks.min(MIN_ARCHIVE_LAG),
+            MinimumLag::Far if !is_adopting => self.rule.blocks.min(MIN_ARCHIVE_LAG),
             _ => 1,
         };
         if wanted.0.saturating_sub(head().0) < least {
@@ -117,7 +118,7 @@ impl Recovery {
         let Some(mut known) = known else {
             return Ok(());
         };
-        if known.asked_from.is_some_and(|at| Instant::now() < at) {
+        if known.retry_at.is_some_and(|at| Instant::now() < at) {
             return Ok(());
         }
 
@@ -133,16 +134,16 @@ impl Recovery {
         let advanced = self
             .replay_segments(&buckets, &mut known, wanted, syncer)
             .await;
-        known.asked_from = advanced.is_err().then(|| Instant::now() + ARCHIVE_BACKOFF);
+        known.retry_at = advanced.is_err().then(|| Instant::now() + ARCHIVE_BACKOFF);
 
-        self.tidy();
+        self.remove_fetched_segments();
         buckets.close().await;
         advanced
     }
 
     /// Initialises an empty data directory from the archive's newest snapshot. Returns true if a snapshot was
     /// restored.
-    pub(crate) async fn begin(&self, syncer: &Syncer) -> Result<bool, ArchiveError> {
+    pub(crate) async fn bootstrap(&self, syncer: &Syncer) -> Result<bool, ArchiveError> {
         let mut known = self.known.lock().await;
         let buckets = Buckets::open(&self.store, &syncer.ledger).await?;
         // There is no upper bound, because the chain's height is learnt from peers only later.
@@ -170,7 +171,7 @@ impl Recovery {
 
         let buckets = Buckets::open(&self.store, ledger).await?;
         let found = self
-            .newest_of(epoch, next, (&buckets, &known.invalid))
+            .newest_certificate_in(epoch, next, &buckets, &known.invalid)
             .await;
         buckets.close().await;
         found
@@ -178,16 +179,21 @@ impl Recovery {
 
     /// Returns the certificate of the archive's newest checkpoint in `epoch`, at height `next` or
     /// above.
-    async fn newest_of(
+    async fn newest_certificate_in(
         &self,
         epoch: Epoch,
         next: Sequence,
-        (buckets, invalid): (&Buckets, &NameSet),
+        buckets: &Buckets,
+        invalid: &NameSet,
     ) -> Result<Option<Certificate>, ArchiveError> {
         // An epoch without a record in the archive is treated as still running.
-        let ends = follow(Epoch(epoch.0 + 1), buckets, &mut self.first.clone())
-            .await
-            .unwrap_or_default();
+        let ends = follow_epochs(
+            Epoch(epoch.0 + 1),
+            buckets,
+            &mut self.genesis_client.clone(),
+        )
+        .await
+        .unwrap_or_default();
         if let Some(end) = ends
             .into_iter()
             .next_back()
@@ -198,13 +204,13 @@ impl Recovery {
 
         let mut heights = BTreeSet::new();
         for kind in [Kind::Segment, Kind::Tail] {
-            let files = buckets.between(kind, next, Sequence(u64::MAX))?;
+            let files = buckets.list_between(kind, next, Sequence(u64::MAX))?;
             let note = |StoredFile { name, .. }: StoredFile| {
                 if !invalid.has(&name) {
                     heights.insert(name.last);
                 }
             };
-            files.each(note).await?;
+            files.for_each(note).await?;
         }
 
         let until = Instant::now() + CANDIDATE_SEARCH_TIMEOUT;
@@ -233,7 +239,7 @@ impl Recovery {
         syncer: &Syncer,
     ) -> Result<bool, ArchiveError> {
         let _frame = Frame::enter("restoring a snapshot");
-        let _one = syncer.restoring.lock().await;
+        let _restoring = syncer.restoring.lock().await;
         let least = syncer
             .ledger
             .snapshots
@@ -244,11 +250,11 @@ impl Recovery {
             let known_invalid = known.invalid.len();
             let fits = |name: &ArchiveName| !known.invalid.has(name);
             let found = buckets
-                .between(Kind::Snapshot, least, wanted)?
+                .list_between(Kind::Snapshot, least, wanted)?
                 .newest(fits)
                 .await?;
             if self
-                .restore_one_of(&found, until, (buckets, known), syncer)
+                .restore_one_of(&found, until, buckets, known, syncer)
                 .await
             {
                 return Ok(true);
@@ -268,11 +274,12 @@ impl Recovery {
         &self,
         found: &[StoredFile],
         until: Instant,
-        (buckets, known): (&Buckets, &mut ArchiveMemory),
+        buckets: &Buckets,
+        known: &mut ArchiveMemory,
         syncer: &Syncer,
     ) -> bool {
-        for placed in found.iter().rev() {
-            let name = &placed.name;
+        for candidate in found.iter().rev() {
+            let name = &candidate.name;
             if Instant::now() > until {
                 break;
             }
@@ -322,22 +329,24 @@ impl Recovery {
         };
 
         // A full local disk must not mark the snapshot as invalid.
-        let judged = |why| match syncer.ledger.snapshots.check_can_write() {
+        let classify_error = |why| match syncer.ledger.snapshots.check_can_write() {
             Ok(()) => ArchiveError::NotProven(why),
             Err(full) => ArchiveError::Io(full),
         };
 
-        let fetching =
-            Fetching::begin(syncer.ledger.snapshots.clone(), offered, self.first.clone()).await;
-        let mut fetching = fetching.map_err(judged)?;
+        let fetching = SnapshotDownload::begin(
+            syncer.ledger.snapshots.clone(),
+            offered,
+            self.genesis_client.clone(),
+        )
+        .await;
+        let mut fetching = fetching.map_err(classify_error)?;
         while let Some(next) = fetching.next() {
             syncer.status.record_fetching(fetching.progress());
-            if let Err(error) =
-                fetch_next((name, &stored_ids), buckets, (&next, &mut fetching)).await
-            {
+            if let Err(error) = fetch_next(name, &stored_ids, buckets, &next, &mut fetching).await {
                 syncer.ledger.snapshots.check_can_write()?;
                 // Fetch a lost file from a peer instead of abandoning the whole snapshot.
-                let other = fetch_from_any(&syncer.peers, (&next, &mut fetching)).await;
+                let other = fetch_from_any(&syncer.peers, &next, &mut fetching).await;
                 other.map_err(|_| error)?;
                 tracing::warn!(
                     name: "a_file_of_a_snapshot_is_not_in_the_archive_another_validator_had_it",
@@ -347,13 +356,17 @@ impl Recovery {
             }
         }
 
-        let snapshot = fetching.finish().await.map_err(judged)?;
+        let snapshot = fetching.finish().await.map_err(classify_error)?;
         syncer.status.record_progress(Some(Progress {
             step: "building the state",
             done: 0,
-            of: 1,
+            total: 1,
         }));
-        syncer.executor.restore(snapshot).await.map_err(judged)?;
+        syncer
+            .executor
+            .restore(snapshot)
+            .await
+            .map_err(classify_error)?;
         Ok(client)
     }
 
@@ -379,12 +392,12 @@ impl Recovery {
         let why = format!("the archive has no valid certificate for checkpoint {height}");
         let mut failed = ArchiveError::NotProven(why);
 
-        let mut candidates = buckets.at(Kind::Checkpoint, height)?;
-        while let Some(placed) = candidates.next().await? {
-            match self.checkpoint_in(&placed.name, buckets).await {
+        let mut candidates = buckets.list_at(Kind::Checkpoint, height)?;
+        while let Some(candidate) = candidates.next().await? {
+            match self.checkpoint_in(&candidate.name, buckets).await {
                 Ok(Some(found)) => return Ok(found),
                 Ok(None) => {}
-                Err(error) if error.is_permanent() => buckets.report(placed),
+                Err(error) if error.is_permanent() => buckets.report_invalid(candidate),
                 // This error may be transient, so report it rather than a missing certificate.
                 Err(error) => failed = error,
             }
@@ -401,12 +414,12 @@ impl Recovery {
         buckets: &Buckets,
     ) -> Result<Option<ProvenCheckpoint>, ArchiveError> {
         let checkpoint = read_proof(name, buckets).await?.checkpoint;
-        let mut client = self.first.clone();
+        let mut client = self.genesis_client.clone();
         if checkpoint.checkpoint.sequence != name.last {
             return Ok(None);
         }
 
-        let ends = follow(checkpoint.checkpoint.epoch, buckets, &mut client).await?;
+        let ends = follow_epochs(checkpoint.checkpoint.epoch, buckets, &mut client).await?;
         TrustedCheckpoint::signed(&checkpoint, &client)?;
         Ok(Some((checkpoint, ends, client)))
     }
@@ -418,25 +431,25 @@ impl Recovery {
         buckets: &Buckets,
         client: &LightClient,
     ) -> Result<ProvenBlock, ArchiveError> {
-        let mut last =
+        let mut permanent_error =
             ArchiveError::NotProven("the archive has no certificate for the segment".into());
-        let mut failed = None;
+        let mut transient_error = None;
 
-        let mut candidates = buckets.at(Kind::Checkpoint, header.sequence)?;
-        while let Some(placed) = candidates.next().await? {
+        let mut candidates = buckets.list_at(Kind::Checkpoint, header.sequence)?;
+        while let Some(candidate) = candidates.next().await? {
             // Advance only a clone of the client: the proof may be forged, or may use a much later
             // checkpoint.
             match self
-                .prove_by(&placed.name, header, buckets, &mut client.clone())
+                .prove_by(&candidate.name, header, buckets, &mut client.clone())
                 .await
             {
                 Ok(proven) => return Ok(proven),
-                Err(error) if error.is_permanent() => last = error,
-                Err(error) => failed = Some(error),
+                Err(error) if error.is_permanent() => permanent_error = error,
+                Err(error) => transient_error = Some(error),
             }
         }
 
-        Err(failed.unwrap_or(last))
+        Err(transient_error.unwrap_or(permanent_error))
     }
 
     async fn prove_by(
@@ -447,19 +460,18 @@ impl Recovery {
         client: &mut LightClient,
     ) -> Result<ProvenBlock, ArchiveError> {
         let SegmentProof { checkpoint, path } = read_proof(name, buckets).await?;
-        follow(checkpoint.checkpoint.epoch, buckets, client).await?;
+        follow_epochs(checkpoint.checkpoint.epoch, buckets, client).await?;
         Ok(TrustedCheckpoint::signed(&checkpoint, client)?.prove(header, &path)?)
     }
 }
 
 /// Downloads the next file of a snapshot from the archive, and verifies it.
 async fn fetch_next(
-    (name, stored_ids): (
-        &ArchiveName,
-        &BTreeMap<wmall_proto::FileId, wmall_proto::FileId>,
-    ),
+    name: &ArchiveName,
+    stored_ids: &BTreeMap<wmall_proto::FileId, wmall_proto::FileId>,
     buckets: &Buckets,
-    (next, fetching): (&NextFile, &mut Fetching),
+    next: &NextFile,
+    fetching: &mut SnapshotDownload,
 ) -> Result<(), ArchiveError> {
     let file = ArchiveName {
         kind: Kind::Part,
@@ -467,7 +479,10 @@ async fn fetch_next(
         ..*name
     };
     buckets
-        .fetch(&file, &next.path, (next.max, next.max))
+        .fetch(&file, &next.path, (next.max_bytes, next.max_bytes))
         .await?;
-    fetching.written().await.map_err(ArchiveError::NotProven)
+    fetching
+        .accept_file()
+        .await
+        .map_err(ArchiveError::NotProven)
 }

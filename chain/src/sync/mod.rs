@@ -19,9 +19,9 @@ use crate::network::Peers;
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 
-pub(crate) use self::archive::{Distance, Recovery};
+pub(crate) use self::archive::{ArchiveRecovery, MinimumLag};
 pub(crate) use self::progress::SyncStatus;
-pub(crate) use self::serve::Server;
+pub(crate) use self::serve::PeerRequestHandler;
 
 /// The handles that catching up needs, from either source.
 pub(crate) struct Syncer {
@@ -42,12 +42,12 @@ impl Syncer {
     pub(crate) async fn catch_up(
         &self,
         certificate: &Certificate,
-        archive: Option<&Recovery>,
-        least: Distance,
+        archive: Option<&ArchiveRecovery>,
+        least: MinimumLag,
     ) -> Result<(), String> {
         if let Some(archive) = archive
             && let Err(error) = archive
-                .advance((certificate.vote.sequence, least), self)
+                .advance(certificate.vote.sequence, least, self)
                 .await
         {
             tracing::warn!(

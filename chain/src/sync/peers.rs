@@ -16,34 +16,34 @@ use super::Syncer;
 use super::progress::Progress;
 use super::verifier::{Rejection, TrustedCheckpoint};
 use crate::network::{Peers, Request, Response};
-use crate::storage::snapshots::{Fetching, NextFile};
+use crate::storage::snapshots::{NextFile, SnapshotDownload};
 
 /// Number of passes over all peers before catch-up fails. Consensus then requests it again.
 const ROUNDS: usize = 20;
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long to wait for the first peer to connect. Peers reject a restarted validator while the connections
 /// of its previous process linger.
 const FIRST_PEER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Minimum transfer rate of a peer, in bytes per second. A slower peer is abandoned once it has been waited
-/// on for `PATIENCE`.
+/// on for `SLOW_PEER_GRACE`.
 const MIN_BYTES_PER_SECOND: u64 = 32 << 10;
-const PATIENCE: Duration = Duration::from_secs(30);
+const SLOW_PEER_GRACE: Duration = Duration::from_secs(30);
 
 /// Measures a peer's transfer rate: the bytes received and the time spent waiting for them.
 #[derive(Default)]
-struct Pace {
+struct TransferRate {
     waited: Duration,
     bytes: u64,
 }
 
-impl Pace {
+impl TransferRate {
     fn add(&mut self, waited: Duration, bytes: u64) {
         self.waited += waited;
         self.bytes += bytes;
     }
 
     fn is_slow(&self) -> bool {
-        self.waited > PATIENCE && self.bytes / MIN_BYTES_PER_SECOND < self.waited.as_secs()
+        self.waited > SLOW_PEER_GRACE && self.bytes / MIN_BYTES_PER_SECOND < self.waited.as_secs()
     }
 }
 
@@ -53,7 +53,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
     let _frame = Frame::enter("fetching from peers");
     let Syncer { ledger, peers, .. } = syncer;
     let wanted = certificate.vote.sequence;
-    let mut last = String::from("no peer is connected");
+    let mut last_error = String::from("no peer is connected");
     let mut failures: BTreeMap<PublicKey, u32> = BTreeMap::new();
 
     for _ in 0..ROUNDS {
@@ -86,16 +86,16 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
                         peer = %Hex(peer), why,
                         "cannot fetch blocks from a peer"
                     );
-                    last = why;
+                    last_error = why;
                     *failures.entry(peer).or_default() += 1;
                 }
             }
         }
 
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 
-    Err(last)
+    Err(last_error)
 }
 
 /// Downloads a snapshot file from a peer to `next.path`, without verifying it.
@@ -103,7 +103,7 @@ async fn fetch_file(
     peer: &PublicKey,
     peers: &Peers,
     next: &NextFile,
-    pace: &mut Pace,
+    pace: &mut TransferRate,
 ) -> Result<(), String> {
     let mut out = tokio::fs::File::create(&next.path)
         .await
@@ -133,7 +133,7 @@ async fn fetch_file(
         if pace.is_slow() {
             return Err("the peer is too slow".into());
         }
-        if offset > next.max {
+        if offset > next.max_bytes {
             return Err("the snapshot file exceeds its maximum size".into());
         }
 
@@ -145,32 +145,34 @@ async fn fetch_file(
 async fn fetch_next(
     peer: &PublicKey,
     peers: &Peers,
-    (next, fetching): (&NextFile, &mut Fetching),
-    pace: &mut Pace,
+    next: &NextFile,
+    fetching: &mut SnapshotDownload,
+    pace: &mut TransferRate,
 ) -> Result<(), String> {
     if let Err(why) = fetch_file(peer, peers, next, pace).await {
         let _ = tokio::fs::remove_file(&next.path).await;
         return Err(why);
     }
-    fetching.written().await
+    fetching.accept_file().await
 }
 
 /// Downloads the next file of a snapshot from the first peer that has it. Waits up to [`FIRST_PEER_TIMEOUT`] if no
 /// peer is connected yet.
 pub(crate) async fn fetch_from_any(
     peers: &Peers,
-    (next, fetching): (&NextFile, &mut Fetching),
+    next: &NextFile,
+    fetching: &mut SnapshotDownload,
 ) -> Result<(), String> {
     let begun = Instant::now();
     while peers.connected().is_empty() && begun.elapsed() < FIRST_PEER_TIMEOUT {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 
-    let mut last = String::from("no peer is connected");
+    let mut last_error = String::from("no peer is connected");
     let mut connected = peers.connected();
-    connected.sort_by_key(|peer| fetching.set_aside.contains(peer));
+    connected.sort_by_key(|peer| fetching.failed_peers.contains(peer));
     for peer in connected {
-        match fetch_next(&peer, peers, (next, fetching), &mut Pace::default()).await {
+        match fetch_next(&peer, peers, next, fetching, &mut TransferRate::default()).await {
             Ok(()) => return Ok(()),
             Err(why) => {
                 tracing::warn!(
@@ -178,13 +180,13 @@ pub(crate) async fn fetch_from_any(
                     peer = %Hex(peer), why,
                     "cannot fetch a snapshot file from a peer"
                 );
-                fetching.set_aside.insert(peer);
-                last = why;
+                fetching.failed_peers.insert(peer);
+                last_error = why;
             }
         }
     }
 
-    Err(last)
+    Err(last_error)
 }
 
 /// Fetches and restores a peer's newest snapshot, if that is far enough ahead to be worthwhile.
@@ -196,7 +198,8 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
         ..
     } = syncer;
     // If a restore from the archive holds the lock for too long, go on to fetch blocks from this peer.
-    let Ok(_one) = tokio::time::timeout(PATIENCE, syncer.restoring.lock()).await else {
+    let Ok(_restoring) = tokio::time::timeout(SLOW_PEER_GRACE, syncer.restoring.lock()).await
+    else {
         return Ok(());
     };
 
@@ -209,11 +212,12 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
         return Ok(());
     }
 
-    let mut fetching = Fetching::begin(snapshots.clone(), *offered, ledger.client.clone()).await?;
-    let mut pace = Pace::default();
+    let mut fetching =
+        SnapshotDownload::begin(snapshots.clone(), *offered, ledger.client.clone()).await?;
+    let mut pace = TransferRate::default();
     while let Some(next) = fetching.next() {
         syncer.status.record_fetching(fetching.progress());
-        fetch_next(peer, peers, (&next, &mut fetching), &mut pace).await?;
+        fetch_next(peer, peers, &next, &mut fetching, &mut pace).await?;
     }
 
     executor.restore(fetching.finish().await?).await?;
@@ -257,15 +261,15 @@ async fn sync_from(
         }
     };
 
-    let mut pace = Pace::default();
-    let mut ahead = None;
+    let mut pace = TransferRate::default();
+    let mut prefetched = None;
     loop {
         let next = ledger.state().head().sequence.next();
         if next > vote.sequence {
             return Ok(());
         }
 
-        let (blocks, path, waited) = match ahead.take() {
+        let (blocks, path, waited) = match prefetched.take() {
             Some((from, response)) if from == next.0 => response?,
             _ => ask(next.0).await?,
         };
@@ -279,14 +283,14 @@ async fn sync_from(
         );
 
         let checked = trusted
-            .prove_run(&ledger.chain, (next, &blocks), &path)?
+            .prove_run(&ledger.chain, next, &blocks, &path)?
             .check_extends(&blocks, ledger);
         if let Err(Rejection::Detached(_)) = checked {
             // The certified history does not extend the local one. It is a fork if a final block differs.
             let first = Sequence(ledger.heights().stable).next();
             let (blocks, path, _) = ask(first.0).await?;
             trusted
-                .prove_run(&ledger.chain, (first, &blocks), &path)?
+                .prove_run(&ledger.chain, first, &blocks, &path)?
                 .check_extends(&blocks, ledger)?;
         }
         checked?;
@@ -294,22 +298,24 @@ async fn sync_from(
         let step = "executing blocks";
         let done = next.0 - 1;
         let of = vote.sequence.0;
-        syncer
-            .status
-            .record_progress(Some(Progress { step, done, of }));
+        syncer.status.record_progress(Some(Progress {
+            step,
+            done,
+            total: of,
+        }));
 
         // Fetch the next run of blocks while this one is executed.
-        let behind = next.0 + blocks.len() as u64;
+        let next_run_start = next.0 + blocks.len() as u64;
         let fetching = async {
-            if behind <= vote.sequence.0 {
-                Some(ask(behind).await)
+            if next_run_start <= vote.sequence.0 {
+                Some(ask(next_run_start).await)
             } else {
                 None
             }
         };
         let (replayed, fetched) = tokio::join!(executor.replay(blocks), fetching);
         replayed?;
-        ahead = fetched.map(|response| (behind, response));
+        prefetched = fetched.map(|response| (next_run_start, response));
 
         if pace.is_slow() {
             return Err("the peer is too slow".into());

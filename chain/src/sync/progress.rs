@@ -9,19 +9,19 @@ use wmall_rbft::Sequence;
 /// The progress of catching up, for the validator's status.
 #[derive(Default)]
 pub(crate) struct SyncStatus {
-    step: Mutex<Option<Step>>,
+    step: Mutex<Option<TimedStep>>,
     height_from_archive: AtomicU64,
 }
 
 impl SyncStatus {
     /// Returns the current step, or `None` if the validator is not catching up.
-    pub(crate) fn progress(&self) -> Option<Step> {
+    pub(crate) fn progress(&self) -> Option<TimedStep> {
         *self.step.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn record_progress(&self, now: Option<Progress>) {
         let mut known = self.step.lock().unwrap_or_else(PoisonError::into_inner);
-        *known = now.map(|now| Step::after(*known, now));
+        *known = now.map(|now| TimedStep::after(*known, now));
     }
 
     /// Records how many files of a snapshot have arrived.
@@ -29,7 +29,7 @@ impl SyncStatus {
         self.record_progress(Some(Progress {
             step: "fetching the state",
             done,
-            of,
+            total: of,
         }));
     }
 
@@ -51,19 +51,19 @@ pub(crate) struct Progress {
     pub(crate) step: &'static str,
     /// Number of snapshot files or blocks completed, out of `of`.
     pub(crate) done: u64,
-    pub(crate) of: u64,
+    pub(crate) total: u64,
 }
 
 /// The current step, with what is needed to estimate its remaining time.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Step {
+pub(crate) struct TimedStep {
     pub(crate) now: Progress,
     begun: Instant,
     /// The value of `done` when the step was first reported.
     first: u64,
 }
 
-impl Step {
+impl TimedStep {
     /// Updates `before` with new progress. Restarts the estimate if the step has changed or progress has gone
     /// backwards.
     pub(crate) fn after(before: Option<Self>, now: Progress) -> Self {
@@ -79,9 +79,9 @@ impl Step {
 
     /// Estimates the remaining time from the average rate so far. Returns `None` until there has been
     /// progress.
-    pub(crate) fn left(&self) -> Option<Duration> {
+    pub(crate) fn time_left(&self) -> Option<Duration> {
         let done = self.now.done.saturating_sub(self.first);
-        let rest = self.now.of.saturating_sub(self.now.done);
+        let rest = self.now.total.saturating_sub(self.now.done);
         let share = (done > 0).then(|| rest as f64 / done as f64)?;
         Duration::try_from_secs_f64(self.begun.elapsed().as_secs_f64() * share).ok()
     }

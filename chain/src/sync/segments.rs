@@ -13,13 +13,13 @@ use wmall_rbft::Sequence;
 use wmall_traces::Frame;
 
 use super::Syncer;
-use super::archive::{ArchiveMemory, Recovery};
+use super::archive::{ArchiveMemory, ArchiveRecovery};
 use super::progress::Progress;
 use super::verifier::ProvenBlock;
 use crate::archive::buckets::Buckets;
 use crate::archive::candidates::NameSet;
 use crate::archive::error::ArchiveError;
-use crate::archive::proofs::follow;
+use crate::archive::proofs::follow_epochs;
 use crate::archive::segments::{last_header, max_segment_bytes, next_file};
 use crate::fault_point::FaultPoint;
 use crate::storage::ledger::Ledger;
@@ -31,16 +31,16 @@ const SEGMENT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Number of invalid segments after which catch-up falls back to peers.
 const MAX_INVALID_SEGMENTS: usize = 3;
 /// File extension of downloaded segments that await execution.
-const FETCHED: &str = "fetched";
+const FETCHED_EXTENSION: &str = "fetched";
 
 /// A downloaded segment that is internally consistent, but not yet proven to be part of the chain.
-struct Fetched {
+struct FetchedSegment {
     name: ArchiveName,
     path: PathBuf,
     last: Header,
 }
 
-impl Recovery {
+impl ArchiveRecovery {
     /// Downloads and executes segments and tails until the state reaches `wanted` or the archive has no next
     /// file.
     pub(super) async fn replay_segments(
@@ -51,7 +51,7 @@ impl Recovery {
         syncer: &Syncer,
     ) -> Result<(), ArchiveError> {
         let mut failures = 0;
-        let mut ahead: Option<Fetched> = None;
+        let mut prefetched: Option<FetchedSegment> = None;
         let ArchiveMemory {
             client, invalid, ..
         } = known;
@@ -62,7 +62,7 @@ impl Recovery {
                 return Ok(());
             }
 
-            let (name, fetched) = match ahead.take() {
+            let (name, fetched) = match prefetched.take() {
                 Some(fetched) => (fetched.name, Ok(fetched)),
                 None => {
                     match next_file(buckets, invalid, &self.rule, (height.next(), wanted)).await? {
@@ -72,16 +72,12 @@ impl Recovery {
                 }
             };
 
-            let taken = match fetched {
+            let outcome = match fetched {
                 Ok(fetched) => {
-                    let executing = self.execute((fetched, wanted), buckets, client, syncer);
+                    let executing = self.execute(fetched, wanted, buckets, client, syncer);
                     let executing = tokio::time::timeout(SEGMENT_TIMEOUT, executing);
-                    let fetching = self.fetch_next(
-                        buckets,
-                        invalid,
-                        (name.last.next(), wanted),
-                        &syncer.ledger,
-                    );
+                    let fetching =
+                        self.prefetch(buckets, invalid, (name.last.next(), wanted), &syncer.ledger);
                     tokio::pin!(executing, fetching);
 
                     // If execution fails, do not wait for the prefetch.
@@ -89,7 +85,7 @@ impl Recovery {
                         executed = &mut executing => (executed, None),
                         next = &mut fetching => (executing.await, Some(next)),
                     };
-                    ahead = match (&executed, next) {
+                    prefetched = match (&executed, next) {
                         (Ok(Ok(())), None) => fetching.await,
                         (_, next) => next.flatten(),
                     };
@@ -102,10 +98,10 @@ impl Recovery {
             syncer.status.record_progress(Some(Progress {
                 step: "executing blocks",
                 done: height.0,
-                of: wanted.0,
+                total: wanted.0,
             }));
 
-            match taken {
+            match outcome {
                 Ok(()) => {
                     tracing::info!(
                         name: "blocks_came_from_the_archive",
@@ -115,7 +111,7 @@ impl Recovery {
                 }
                 Err(error) => {
                     // The prefetched segment may no longer start at the right block.
-                    ahead = None;
+                    prefetched = None;
                     invalid.skip_if_invalid(&name, error)?;
                     failures += 1;
                 }
@@ -138,12 +134,12 @@ impl Recovery {
 
         while next <= wanted {
             let name = next_file(&buckets, &invalid, &self.rule, (next, wanted)).await?;
-            let Fetched { path, last, .. } = self
+            let FetchedSegment { path, last, .. } = self
                 .fetch(&name.ok_or(ArchiveError::Block(next))?, &buckets, ledger)
                 .await?;
             self.prove(&last, &buckets, &ledger.client).await?;
             (next, bytes) = (last.sequence.next(), bytes + std::fs::metadata(path)?.len());
-            self.tidy();
+            self.remove_fetched_segments();
         }
 
         buckets.close().await;
@@ -152,31 +148,31 @@ impl Recovery {
 
     /// Prefetches the next segment. Errors are ignored: the segment is fetched again when it is needed, and
     /// they are handled then.
-    async fn fetch_next(
+    async fn prefetch(
         &self,
         buckets: &Buckets,
         invalid: &NameSet,
-        place: (Sequence, Sequence),
+        range: (Sequence, Sequence),
         ledger: &Ledger,
-    ) -> Option<Fetched> {
-        if place.0 > place.1 {
+    ) -> Option<FetchedSegment> {
+        if range.0 > range.1 {
             return None;
         }
-        let name = next_file(buckets, invalid, &self.rule, place)
+        let name = next_file(buckets, invalid, &self.rule, range)
             .await
             .ok()??;
         self.fetch(&name, buckets, ledger).await.ok()
     }
 
     /// Deletes downloaded segments that were not executed. They can take hundreds of megabytes.
-    pub(super) fn tidy(&self) {
+    pub(super) fn remove_fetched_segments(&self) {
         let entries = std::fs::read_dir(&self.directory)
             .into_iter()
             .flatten()
             .flatten();
         let fetched = entries
             .map(|entry| entry.path())
-            .filter(|path| path.extension().is_some_and(|e| e == FETCHED));
+            .filter(|path| path.extension().is_some_and(|e| e == FETCHED_EXTENSION));
         fetched.for_each(|path| drop(std::fs::remove_file(path)));
     }
 
@@ -186,21 +182,21 @@ impl Recovery {
         name: &ArchiveName,
         buckets: &Buckets,
         ledger: &Ledger,
-    ) -> Result<Fetched, ArchiveError> {
+    ) -> Result<FetchedSegment, ArchiveError> {
         let fetched = wmall_transport::progress::timeout(
             SEGMENT_TIMEOUT,
-            self.fetch_in_time(name, buckets, ledger),
+            self.fetch_without_timeout(name, buckets, ledger),
         )
         .await;
         fetched.unwrap_or(Err(ArchiveError::Late(SEGMENT_TIMEOUT)))
     }
 
-    async fn fetch_in_time(
+    async fn fetch_without_timeout(
         &self,
         name: &ArchiveName,
         buckets: &Buckets,
         ledger: &Ledger,
-    ) -> Result<Fetched, ArchiveError> {
+    ) -> Result<FetchedSegment, ArchiveError> {
         let _frame = Frame::enter("fetching a segment");
         // The path includes the range, because the same file may be in use under another name.
         let ArchiveName {
@@ -208,11 +204,11 @@ impl Recovery {
         } = name;
         let path = self
             .directory
-            .join(format!("{first}-{last}-{file}.{FETCHED}"));
+            .join(format!("{first}-{last}-{file}.{FETCHED_EXTENSION}"));
         let max = max_segment_bytes(&self.rule, ledger.config.checkpoint_interval);
         tokio::fs::create_dir_all(&self.directory).await?;
 
-        let first = buckets.start_of(name, &ledger.chain).await?.first;
+        let first = buckets.read_header(name, &ledger.chain).await?.first;
         if first != name.first {
             return Err(ArchiveError::NotProven(format!(
                 "the segment starts at block {first}, which does not match its name"
@@ -234,7 +230,7 @@ impl Recovery {
             )));
         }
 
-        Ok(Fetched {
+        Ok(FetchedSegment {
             name: *name,
             path,
             last,
@@ -245,7 +241,8 @@ impl Recovery {
     /// can end inside a segment and consensus resumes from there.
     async fn execute(
         &self,
-        (Fetched { path, last, .. }, wanted): (Fetched, Sequence),
+        FetchedSegment { path, last, .. }: FetchedSegment,
+        wanted: Sequence,
         buckets: &Buckets,
         client: &mut LightClient,
         syncer: &Syncer,
@@ -255,7 +252,7 @@ impl Recovery {
         let proven = self.prove(&last, buckets, client).await?;
         // Advance the client only to the segment's epoch. The proof may be from a later epoch,
         // while the proofs of the next segments may be from epochs in between.
-        follow(last.epoch, buckets, client).await?;
+        follow_epochs(last.epoch, buckets, client).await?;
 
         let mut reader =
             SegmentReader::open(BufReader::new(File::open(&path)?), &syncer.ledger.chain)?;

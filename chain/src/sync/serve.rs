@@ -18,14 +18,14 @@ const RESPONSE_BYTES: usize = 2 << 20;
 
 const RESPONSE_BLOCKS: u64 = 256;
 
-pub(crate) struct Server {
+pub(crate) struct PeerRequestHandler {
     pub(crate) mempool: Arc<Mempool>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) consensus: Arc<ConsensusStatus>,
     pub(crate) archive: Arc<ArchiveStatus>,
 }
 
-impl Server {
+impl PeerRequestHandler {
     /// Handles one request from a peer. May block on disk reads.
     pub(crate) fn respond(&self, request: Request, source: &Source) -> Response {
         match request {
@@ -37,7 +37,7 @@ impl Server {
                     Response::Checkpoint(Box::new(checkpoint))
                 })
             }
-            Request::Blocks { from, checkpoint } => blocks(&self.ledger, from, checkpoint)
+            Request::Blocks { from, checkpoint } => blocks_response(&self.ledger, from, checkpoint)
                 .unwrap_or_else(|error| {
                     tracing::warn!(
                         name: "blocks_can_t_be_handed_out",
@@ -85,7 +85,7 @@ fn read_part(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
 
 /// Returns a run of blocks starting at `from`, with the Merkle path from its last block to
 /// `checkpoint`.
-fn blocks(
+fn blocks_response(
     ledger: &Ledger,
     from: u64,
     checkpoint: Sequence,

@@ -91,7 +91,8 @@ impl<'a> TrustedCheckpoint<'a> {
     pub(super) fn prove_run(
         &self,
         chain: &ChainId,
-        (first, blocks): (Sequence, &[StoredBlock]),
+        first: Sequence,
+        blocks: &[StoredBlock],
         path: &[Digest],
     ) -> Result<ProvenBlock, Rejection> {
         let reject = |why| Err(Rejection::NotProven(why));
@@ -165,7 +166,7 @@ mod tests {
     use crate::tests::Chain;
 
     /// Runs a chain for a few blocks, and returns its stopped first validator's ledger.
-    async fn grown(chain: &mut Chain) -> std::sync::Arc<Ledger> {
+    async fn ledger_with_blocks(chain: &mut Chain) -> std::sync::Arc<Ledger> {
         (0..4).for_each(|i| chain.start(i));
         chain.grow(0..10).await;
         for i in 0..4 {
@@ -175,10 +176,10 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn only_a_proven_run_is_accepted_and_a_certified_conflict_is_a_durable_fork() {
+    async fn forged_run_is_rejected_and_conflict_is_a_fork() {
         let mut chain = Chain::new(4);
         let mut other = Chain::new(4);
-        let ledger = grown(&mut chain).await;
+        let ledger = ledger_with_blocks(&mut chain).await;
 
         let certified = ledger.state().stable().cloned().unwrap();
         let trusted = TrustedCheckpoint::signed(&certified, &ledger.client).unwrap();
@@ -190,7 +191,7 @@ mod tests {
             .prove(3, certified.checkpoint.sequence)
             .unwrap();
         let prove =
-            |blocks: &[StoredBlock]| trusted.prove_run(&ledger.chain, (Sequence(1), blocks), &path);
+            |blocks: &[StoredBlock]| trusted.prove_run(&ledger.chain, Sequence(1), blocks, &path);
 
         let proven = prove(&blocks).unwrap();
         assert_eq!(proven.check_extends(&blocks, &ledger), Ok(()));
@@ -212,7 +213,7 @@ mod tests {
         }
 
         // To the ledger of another chain, these blocks are a conflicting history.
-        let foreign = grown(&mut other).await;
+        let foreign = ledger_with_blocks(&mut other).await;
         assert!(TrustedCheckpoint::signed(&certified, &foreign.client).is_err());
         assert!(matches!(
             proven.check_extends(&blocks[1..], &foreign),

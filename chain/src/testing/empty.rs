@@ -14,7 +14,7 @@ use crate::node::init::init;
 use crate::node::start::{open, real_disks};
 use crate::rpc::Api;
 use crate::storage::ledger::Ledger;
-use crate::sync::Recovery;
+use crate::sync::ArchiveRecovery;
 use crate::{InitOptions, RawConfig};
 
 /// A validator with an empty ledger and no peers. It does not run consensus.
@@ -64,7 +64,7 @@ impl EmptyValidator {
     pub async fn prove_archive(&self, store: ClientConfig, last: Sequence) -> Outcome<u64> {
         let Self { ledger, rule, .. } = self;
         let archive = (rule.ok_or("the chain has no archive")?, store);
-        Ok(Recovery::new(archive, ledger)
+        Ok(ArchiveRecovery::new(archive, ledger)
             .prove_all(last, ledger)
             .await?)
     }

@@ -13,12 +13,12 @@ use crate::signatures::check_each;
 /// Executes blocks from block 1 on an in-memory state, and checks that each reproduces its header. Returns
 /// the number of transactions that took effect, and the elapsed time.
 ///
-/// With `checks`, all signatures are verified first, as a validator does for a batch from a peer.
+/// With `verify_signatures`, all signatures are verified first, as a validator does for a batch from a peer.
 pub fn execute_blocks(
     genesis: &Genesis,
     sections: &Sections,
     blocks: &[StoredBlock],
-    checks: bool,
+    verify_signatures: bool,
 ) -> Outcome<(u64, Duration)> {
     let chain = genesis.id();
     let mut state = BTreeMap::<Key, Vec<u8>>::new();
@@ -38,7 +38,7 @@ pub fn execute_blocks(
     for stored in blocks {
         let mut transactions = Vec::new();
         for batch in &stored.batches {
-            if checks {
+            if verify_signatures {
                 check_each(&chain, &split_batch(&batch.payload)?)
                     .into_iter()
                     .collect::<Result<Vec<_>, _>>()?;

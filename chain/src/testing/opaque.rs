@@ -26,21 +26,21 @@ const OPAQUE_BYTES: usize = 512;
 /// Number of envelopes that fill a batch. They are submitted together.
 const ENVELOPES_PER_BATCH: usize = 4;
 
-/// Runs a validator until it fails, keeping up to `under_way` envelopes in flight. The limit is raised to one
+/// Runs a validator until it fails, keeping up to `max_in_flight` envelopes in flight. The limit is raised to one
 /// batch if it is lower.
 ///
 /// Calls `ordered` with each envelope's latency from the mempool to a durable block.
 pub async fn run_with_opaque_load(
     config: Config,
-    under_way: usize,
+    max_in_flight: usize,
     ordered: fn(Duration),
 ) -> Outcome<()> {
-    let (inside, parts) = oneshot::channel();
+    let (parts_sender, parts) = oneshot::channel();
     let disks = real_disks(&config.raw.data_dir);
-    let running = run_on(config, disks, Shutdown::new(), inside);
+    let running = run_on(config, disks, Shutdown::new(), parts_sender);
     let loading = wmall_tasks::spawn(async move {
         let parts = parts.await?.upgrade().ok_or("the validator has stopped")?;
-        load(&parts, under_way.max(ENVELOPES_PER_BATCH), ordered).await
+        load(&parts, max_in_flight.max(ENVELOPES_PER_BATCH), ordered).await
     });
 
     tokio::select! {
@@ -49,18 +49,18 @@ pub async fn run_with_opaque_load(
     }
 }
 
-async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome<()> {
+async fn load(parts: &Parts, max_in_flight: usize, ordered: fn(Duration)) -> Outcome<()> {
     let mut heights = parts.ledger.subscribe();
-    let mut open = VecDeque::new();
+    let mut in_flight = VecDeque::new();
     loop {
-        while open.len() + ENVELOPES_PER_BATCH <= under_way {
+        while in_flight.len() + ENVELOPES_PER_BATCH <= max_in_flight {
             let since = Instant::now();
             let envelopes = (0..ENVELOPES_PER_BATCH)
                 .map(|_| envelope(parts))
                 .collect::<Outcome<Vec<_>>>()?;
             for answer in parts.mempool.submit(&envelopes, &Source::default()) {
                 match (answer.id, answer.refused) {
-                    (Some(id), None) => open.push_back((since, TransactionId(id.0))),
+                    (Some(id), None) => in_flight.push_back((since, TransactionId(id.0))),
                     (_, why) => return Err(why.unwrap_or_default().into()),
                 }
             }
@@ -68,7 +68,7 @@ async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome
 
         heights.changed().await?;
         while let Some((since, _)) =
-            open.pop_front_if(|(_, id)| matches!(parts.mempool.find(id), Some((_, Some(_)))))
+            in_flight.pop_front_if(|(_, id)| matches!(parts.mempool.find(id), Some((_, Some(_)))))
         {
             ordered(since.elapsed());
         }

@@ -63,7 +63,7 @@ impl SnapshotTrial {
             receipts: none,
             writes: none,
         };
-        let digest = state.add(&header, Writes::new(), true)?;
+        let digest = state.apply_block(&header, Writes::new(), true)?;
 
         let epoch = header.epoch;
         let sequence = header.sequence;

@@ -9,13 +9,13 @@ use super::*;
 /// A validator that has lost everything but its key votes again in a new epoch, in which its old votes are
 /// void.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wiped_validator_rejoins() {
+async fn wiped_validator_rejoins() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..10).await;
 
     chain.stop(2).await;
-    std::fs::remove_dir_all(chain.data(2)).unwrap();
+    std::fs::remove_dir_all(chain.data_dir(2)).unwrap();
     init(&chain.configs[2], InitOptions::default()).unwrap();
     chain.start(2);
 
@@ -31,7 +31,7 @@ async fn a_wiped_validator_rejoins() {
         // The state database and the indexes are rebuilt from the blocks, including the proof of the
         // validator set.
         for view in ["state", "index", "transactions"] {
-            std::fs::remove_dir_all(chain.data(i).join(view)).unwrap();
+            std::fs::remove_dir_all(chain.data_dir(i).join(view)).unwrap();
         }
     }
 
@@ -45,7 +45,7 @@ async fn a_wiped_validator_rejoins() {
         .unwrap();
 
     for nonce in 0..18 {
-        let entry = tokio::time::timeout(LONG, history.next())
+        let entry = tokio::time::timeout(TEST_TIMEOUT, history.next())
             .await
             .unwrap()
             .unwrap()
@@ -66,13 +66,13 @@ async fn a_wiped_validator_rejoins() {
 
 /// A vote log with a corrupt byte is treated as lost, so the validator rejoins.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_validator_with_a_damaged_log_of_votes_rejoins() {
+async fn validator_with_corrupt_vote_log_rejoins() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..10).await;
 
     chain.stop(2).await;
-    let segment = chain.data(2).join("votes/0000000000.seg");
+    let segment = chain.data_dir(2).join("votes/0000000000.seg");
     let mut bytes = std::fs::read(&segment).unwrap();
     bytes[100] ^= 1;
     std::fs::write(&segment, bytes).unwrap();
@@ -82,7 +82,7 @@ async fn a_validator_with_a_damaged_log_of_votes_rejoins() {
         .wait(2, "it votes again", |s| s.state == "active" && s.epoch == 1)
         .await;
     assert!(
-        chain.data(2).join("votes.former").exists(),
+        chain.data_dir(2).join("votes.former").exists(),
         "the damaged log is kept for inquiry"
     );
     chain.put(2, 10..12).await;
@@ -99,7 +99,7 @@ fn foreign_or_copied_vote_log_is_treated_as_lost() {
         let key = KeyFile::load(&chain.configs[i].raw.key).unwrap();
         let opened = open(
             &chain.configs[i],
-            &real_disks(&chain.data(i)),
+            &real_disks(&chain.data_dir(i)),
             &key,
             &chain.genesis,
         )
@@ -109,14 +109,14 @@ fn foreign_or_copied_vote_log_is_treated_as_lost() {
 
     assert_eq!([0, 1, 2, 0, 1, 2].map(has_forgotten), [false; 6]);
 
-    let votes = |i: usize| chain.data(i).join("votes");
+    let votes = |i: usize| chain.data_dir(i).join("votes");
     std::fs::remove_dir_all(votes(1)).unwrap();
     std::fs::rename(votes(0), votes(1)).unwrap();
     assert!(has_forgotten(1), "the log is another validator's");
 
     let copy = chain.root.path().join("copy");
     std::fs::rename(votes(2), &copy).unwrap();
-    std::fs::remove_dir_all(chain.data(2)).unwrap();
+    std::fs::remove_dir_all(chain.data_dir(2)).unwrap();
     init(&chain.configs[2], InitOptions::default()).unwrap();
     std::fs::rename(copy, votes(2)).unwrap();
     assert!(has_forgotten(2), "the log is a copy, in a new folder");
@@ -125,7 +125,7 @@ fn foreign_or_copied_vote_log_is_treated_as_lost() {
 /// Only a process that lacks the key's votes asks to rejoin, so such a request shows that a second process
 /// uses the key.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_validator_stops_when_another_process_rejoins_with_its_key() {
+async fn validator_stops_if_its_key_rejoins_elsewhere() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
@@ -147,7 +147,7 @@ async fn a_validator_stops_when_another_process_rejoins_with_its_key() {
         .await
         .unwrap();
 
-    let ended = tokio::time::timeout(LONG, chain.running[2].take().unwrap().task)
+    let ended = tokio::time::timeout(TEST_TIMEOUT, chain.running[2].take().unwrap().task)
         .await
         .unwrap()
         .unwrap();

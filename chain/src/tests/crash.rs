@@ -14,34 +14,34 @@ use crate::network::lying;
 use crate::node::start::Disks;
 
 /// One log's directory on a simulated disk. All logs share the disk, so that they fail together.
-struct Folder(SimDisk, &'static str);
+struct SimDirectory(SimDisk, &'static str);
 
-impl Folder {
-    fn of(&self, name: &str) -> String {
+impl SimDirectory {
+    fn path_of(&self, name: &str) -> String {
         format!("{}-{name}", self.1)
     }
 }
 
-impl Disk for Folder {
+impl Disk for SimDirectory {
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
-        self.0.create(&self.of(name), size)
+        self.0.create(&self.path_of(name), size)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        self.0.open(&self.of(name))
+        self.0.open(&self.path_of(name))
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
-        let own = |name: String| name.strip_prefix(&self.of("")).map(String::from);
+        let own = |name: String| name.strip_prefix(&self.path_of("")).map(String::from);
         Ok(self.0.list()?.into_iter().filter_map(own).collect())
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.0.rename(&self.of(from), &self.of(to))
+        self.0.rename(&self.path_of(from), &self.path_of(to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.0.remove(&self.of(name))
+        self.0.remove(&self.path_of(name))
     }
 
     fn sync_dir(&self) -> io::Result<()> {
@@ -51,9 +51,9 @@ impl Disk for Folder {
 
 impl Chain {
     /// Waits until validator `i` votes or exits. Returns true if it votes.
-    async fn is_back(&self, i: usize) -> bool {
+    async fn becomes_active(&self, i: usize) -> bool {
         let url = format!("ws://{}", self.rpc(i));
-        let deadline = tokio::time::Instant::now() + LONG;
+        let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         while !self.running[i].as_ref().unwrap().task.is_finished() {
             // A validator that exits meanwhile may never respond, so use a short timeout.
             let client = WsClientBuilder::default()
@@ -79,13 +79,13 @@ impl Chain {
     }
 }
 
-pub(super) fn folders(disk: &SimDisk) -> Disks {
+pub(super) fn simulated_disks(disk: &SimDisk) -> Disks {
     let disk = disk.clone();
-    Arc::new(move |log| Ok(Arc::new(Folder(disk.clone(), log)) as Arc<dyn Disk>))
+    Arc::new(move |log| Ok(Arc::new(SimDirectory(disk.clone(), log)) as Arc<dyn Disk>))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_validator_comes_back_whenever_its_disk_fails() {
+async fn validator_recovers_from_disk_failures() {
     let mut chain = Chain::new(4);
     let mut disk = SimDisk::new();
     chain.disks[3] = Some(disk.clone());
@@ -121,8 +121,8 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
         chain.disks[3] = Some(disk.clone());
         if round % 2 == 0 {
             // The state database and the block index are rebuilt from the logs.
-            std::fs::remove_dir_all(chain.data(3).join("state")).unwrap();
-            std::fs::remove_dir_all(chain.data(3).join("index")).unwrap();
+            std::fs::remove_dir_all(chain.data_dir(3).join("state")).unwrap();
+            std::fs::remove_dir_all(chain.data_dir(3).join("index")).unwrap();
         }
 
         let height = chain
@@ -151,7 +151,7 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
 /// A wiped validator fetches the state and the blocks from peers, each of which lies before it responds
 /// correctly. The power fails at a later operation in each round, until the validator votes again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_recovery_goes_on_wherever_the_power_failed() {
+async fn catch_up_resumes_after_power_cuts() {
     const SNAPSHOT: u64 = 50;
     let rule = ArchiveRuleEntry {
         snapshot_blocks: SNAPSHOT,
@@ -172,7 +172,7 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
         let is_index =
             |file: std::fs::DirEntry| file.path().extension().is_some_and(|name| name == "index");
         let files = || {
-            std::fs::read_dir(chain.data(i).join("snapshots"))
+            std::fs::read_dir(chain.data_dir(i).join("snapshots"))
                 .unwrap()
                 .flatten()
         };
@@ -183,9 +183,9 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     nonce += 3;
     let height = chain.wait(0, "some blocks", |_| true).await.final_height;
 
-    std::fs::remove_dir_all(chain.data(3)).unwrap();
+    std::fs::remove_dir_all(chain.data_dir(3)).unwrap();
     init(&chain.configs[3], InitOptions::default()).unwrap();
-    (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
+    (0..3).for_each(|i| lying::begin_lying(&chain.data_dir(i)));
 
     let mut disk = SimDisk::new();
     let mut round = 0;
@@ -194,7 +194,7 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
         disk.fail_at(cut, Fault::PowerCut);
         chain.disks[3] = Some(disk.clone());
         chain.start(3);
-        if chain.is_back(3).await {
+        if chain.becomes_active(3).await {
             disk.fail_at(u64::MAX, Fault::PowerCut);
             if disk.operations() < cut {
                 break;
@@ -225,7 +225,7 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     chain
         .wait(3, "it has all blocks", |s| s.final_height >= height)
         .await;
-    let parts = std::fs::read_dir(chain.data(3).join("snapshots"))
+    let parts = std::fs::read_dir(chain.data_dir(3).join("snapshots"))
         .unwrap()
         .count();
     assert!(parts > 0, "it did not begin with a snapshot");
@@ -237,7 +237,7 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn missed_blocks_are_fetched_although_every_peer_lies_first() {
+async fn blocks_are_fetched_despite_lying_peers() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(3, 0..1).await;
@@ -249,7 +249,7 @@ async fn missed_blocks_are_fetched_although_every_peer_lies_first() {
     // Consensus could then catch up before a block is fetched. So this chain has no archive, and a
     // restart empties the queues.
     chain.stop_all().await;
-    (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
+    (0..3).for_each(|i| lying::begin_lying(&chain.data_dir(i)));
     (0..4).for_each(|i| chain.start(i));
     chain
         .wait(3, "it has caught up", |s| {
@@ -264,5 +264,7 @@ async fn missed_blocks_are_fetched_although_every_peer_lies_first() {
 
 /// Returns the kinds of response that the first three validators have forged.
 fn end_lying(chain: &Chain) -> BTreeSet<&'static str> {
-    (0..3).flat_map(|i| lying::end(&chain.data(i))).collect()
+    (0..3)
+        .flat_map(|i| lying::end_lying(&chain.data_dir(i)))
+        .collect()
 }

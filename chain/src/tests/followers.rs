@@ -5,9 +5,9 @@ use super::*;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_listed_followers_read_and_relay() {
     let mut chain = Chain::new(4);
-    let listed = chain.add();
-    let follower = chain.add();
-    chain.allow(listed);
+    let listed = chain.add_follower();
+    let follower = chain.add_follower();
+    chain.allow_follower(listed);
     (0..6).for_each(|i| chain.start(i));
     chain.put(listed, 0..2).await;
 

@@ -12,21 +12,21 @@ use wmall_rbft::{
 };
 
 use super::*;
-use crate::node::start::Opened;
+use crate::node::start::OpenedDataDir;
 use crate::storage::decoded_batches::decode_batch;
 
 /// Digest of the checkpoint at block 200. It covers the hash of every block.
 const LAST_CHECKPOINT: &str = "8e1e9e399a043be0c4186c14cd7d44df340322c03b8714e953b4b451c508b561";
 
 /// The golden chain, with a data directory to run it in.
-struct Golden {
+struct GoldenChain {
     genesis: Genesis,
     blocks: Vec<Vec<Transaction>>,
     config: Config,
     _root: TempDir,
 }
 
-impl Golden {
+impl GoldenChain {
     fn new() -> Self {
         let (genesis, blocks) = decode(include_bytes!("../../runtime/golden/chain.bin")).unwrap();
         let root = tempfile::tempdir().unwrap();
@@ -38,12 +38,17 @@ impl Golden {
         }
     }
 
-    fn open(&self, disk: &SimDisk) -> Result<Opened, RunError> {
+    fn open(&self, disk: &SimDisk) -> Result<OpenedDataDir, RunError> {
         let key = KeyFile::load(&self.config.raw.key).unwrap();
-        open(&self.config, &crash::folders(disk), &key, &self.genesis)
+        open(
+            &self.config,
+            &crash::simulated_disks(disk),
+            &key,
+            &self.genesis,
+        )
     }
 
-    fn delete_views(&self) {
+    fn delete_databases(&self) {
         for view in ["state", "index"].map(|name| self.config.raw.data_dir.join(name)) {
             assert!(!view.exists() || std::fs::remove_dir_all(view).is_ok());
         }
@@ -52,7 +57,7 @@ impl Golden {
     /// Executes blocks up to `last`, and appends the state digest after each completed block to `executed`.
     fn run(
         &self,
-        opened: &mut Opened,
+        opened: &mut OpenedDataDir,
         last: u64,
         executed: &mut Vec<Digest>,
     ) -> Result<(), RunError> {
@@ -69,7 +74,7 @@ impl Golden {
 
     /// Executes a block, split into two batches. Every seventh proposal has no time, like a null proposal
     /// that fills a gap.
-    fn execute(&self, opened: &Opened, sequence: Sequence) -> Result<Digest, RunError> {
+    fn execute(&self, opened: &OpenedDataDir, sequence: Sequence) -> Result<Digest, RunError> {
         let (first, second) = self.blocks[sequence.0 as usize - 1].split_at(2);
         let batches = [([1; 32], first.to_vec()), ([2; 32], second.to_vec())];
         let store = |(origin, part): &(_, Vec<_>)| StoredBatch {
@@ -98,13 +103,17 @@ impl Golden {
             .parts
             .extender()
             .add_block(&proposal, batches, stored, None)?;
-        Ok(opened.parts.extender().conclude(added)?.state)
+        Ok(opened.parts.extender().finish_block(added)?.state)
     }
 }
 
 /// Does what the consensus engine does when a checkpoint becomes stable. The signatures are blank, because
 /// they are verified before this point.
-fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Result<(), RunError> {
+fn make_stable(
+    opened: &mut OpenedDataDir,
+    sequence: Sequence,
+    digest: Digest,
+) -> Result<(), RunError> {
     let epoch = opened.votes.durable().set.epoch();
     let vote = Vote {
         epoch,
@@ -142,8 +151,8 @@ fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Resul
 }
 
 #[test]
-fn golden_chain_reaches_its_last_checkpoint_also_after_rebuilding_the_databases() {
-    let golden = Golden::new();
+fn golden_checkpoint_survives_database_rebuild() {
+    let golden = GoldenChain::new();
     let disk = SimDisk::new();
     let mut executed = Vec::new();
 
@@ -153,7 +162,7 @@ fn golden_chain_reaches_its_last_checkpoint_also_after_rebuilding_the_databases(
     assert_eq!(opened.votes.durable().set.epoch(), Epoch(2));
 
     drop(opened);
-    golden.delete_views();
+    golden.delete_databases();
     let again = golden.open(&disk).unwrap();
     assert_eq!(
         again
@@ -171,7 +180,7 @@ fn golden_chain_reaches_its_last_checkpoint_also_after_rebuilding_the_databases(
 /// Cuts the power at one disk operation, restarts the validator, and checks that it reaches the state digests
 /// in `wanted`.
 fn cut_power_at(operation: u64, wanted: &[Digest]) {
-    let golden = Golden::new();
+    let golden = GoldenChain::new();
     let disk = SimDisk::new();
     let mut executed = Vec::new();
     let last = wanted.len() as u64;
@@ -184,7 +193,7 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
 
     let how = [Crash::Drop, Crash::Tear, Crash::Reorder][operation as usize % 3];
     if operation % 4 < 2 {
-        golden.delete_views();
+        golden.delete_databases();
     }
     let place = format!("after a cut at operation {operation}");
     let mut opened = golden.open(&disk.crash(how, operation)).expect(&place);
@@ -212,7 +221,7 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
 
 /// Cuts the power at each disk operation of these blocks in turn. Block 0 stands for the first start.
 fn cut_power_in(blocks: RangeInclusive<u64>) {
-    let golden = Golden::new();
+    let golden = GoldenChain::new();
     let disk = SimDisk::new();
     let mut wanted = Vec::new();
     let mut opened = golden.open(&disk).unwrap();
@@ -232,7 +241,7 @@ fn cut_power_in(blocks: RangeInclusive<u64>) {
 }
 
 #[test]
-fn the_state_is_the_same_wherever_the_power_fails_around_a_checkpoint() {
+fn state_survives_power_cuts_around_checkpoint() {
     cut_power_in(10..=11);
 }
 
@@ -244,7 +253,7 @@ fn soak_state_survives_every_power_cut_into_the_second_epoch() {
 
 #[test]
 fn replay_flushes_a_few_large_checkpoints() {
-    let golden = Golden::new();
+    let golden = GoldenChain::new();
     let opened = golden.open(&SimDisk::new()).unwrap();
     golden.execute(&opened, Sequence(1)).unwrap();
     let ledger = &opened.parts.ledger;
@@ -252,7 +261,10 @@ fn replay_flushes_a_few_large_checkpoints() {
 
     let must_flush = [64 << 20, 1].map(|bytes| {
         let writes = [([9; 32], Some(vec![0; bytes]))].into();
-        ledger.state_mut().add(&header, writes, true).unwrap();
+        ledger
+            .state_mut()
+            .apply_block(&header, writes, true)
+            .unwrap();
         opened.parts.extender().must_flush_state()
     });
     assert_eq!(

@@ -10,11 +10,11 @@ use crate::rpc::Api;
 
 /// A WebSocket holds its connection slot until it closes. Further clients wait for a free slot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn connections_of_users_are_bounded() {
+async fn rpc_connections_are_bounded() {
     let mut chain = Chain::new(4);
     chain.start(0);
     let mut all = Vec::new();
-    for _ in 0..crate::rpc::CONNECTIONS {
+    for _ in 0..crate::rpc::MAX_CONNECTIONS {
         all.push(chain.client(0).await);
     }
 
@@ -46,7 +46,7 @@ async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) ->
         .unwrap();
 
     let mut line = String::new();
-    tokio::time::timeout(LONG, stream.read_line(&mut line))
+    tokio::time::timeout(TEST_TIMEOUT, stream.read_line(&mut line))
         .await
         .unwrap()
         .unwrap();
@@ -54,7 +54,7 @@ async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_beyond_the_limits_and_pages_in_a_browser_are_refused() {
+async fn oversized_and_cross_origin_calls_are_rejected() {
     let mut chain = Chain::new(4);
     chain.start(0);
     let client = chain.client(0).await;
@@ -99,7 +99,7 @@ async fn calls_beyond_the_limits_and_pages_in_a_browser_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_validator_without_a_quorum_stores_transactions_until_its_pool_is_full() {
+async fn isolated_validator_stores_until_pool_is_full() {
     let mut chain = Chain::new(4);
     chain.configs[0].raw.pool_transactions = 2;
     chain.start(0);
@@ -134,12 +134,12 @@ async fn a_validator_without_a_quorum_stores_transactions_until_its_pool_is_full
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_replaced() {
+async fn used_nonce_or_replaced_key_clears_pool() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let client = chain.client(0).await;
 
-    let replaced = chain.act(
+    let replaced = chain.sign_as_user(
         1,
         Record {
             topic: "other".into(),
@@ -177,7 +177,7 @@ async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_repl
         threshold: 1,
     };
     client
-        .submit(vec![chain.act(2, keys.body())])
+        .submit(vec![chain.sign_as_user(2, keys.body())])
         .await
         .unwrap();
     chain.wait(0, "the pool is empty", |s| s.pool == 0).await;
@@ -188,9 +188,9 @@ async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_repl
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
+async fn slow_subscriber_is_dropped_with_resume_height() {
     let mut chain = Chain::new(4);
-    let parts = chain.start_open(0).await;
+    let parts = chain.start_with_parts(0).await;
     (1..4).for_each(|i| chain.start(i));
     chain.grow(0..10).await;
     for i in 0..4 {
@@ -203,7 +203,7 @@ async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
     // Subscribe without a socket, whose buffers would hold thousands of blocks. This subscriber buffers only
     // two.
     let peers = Peers::bind(
-        free(1)[0],
+        free_addresses(1)[0],
         chain.user.clone(),
         parts.network(),
         crate::network::queues().0,

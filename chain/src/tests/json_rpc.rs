@@ -42,7 +42,7 @@ fn call(id: i64, method: &str, params: Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
+async fn raw_calls_follow_openrpc_document() {
     let mut chain = Chain::new(4);
     chain.configs[0].raw.rpc.as_mut().unwrap().allowed_origins =
         vec!["https://shop.example".into()];
@@ -57,7 +57,7 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
         units: (1 << 53) + 1,
     }
     .body();
-    let unknown = chain.act(
+    let unknown = chain.sign_as_user(
         1,
         Body {
             module: 99,
@@ -66,7 +66,7 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
     );
 
     let sent = client
-        .submit(vec![chain.act(0, issue), chain.record(5), unknown])
+        .submit(vec![chain.sign_as_user(0, issue), chain.record(5), unknown])
         .await
         .unwrap();
     assert_eq!(sent[2].code, Some(wmall_chain_api::RefusalCode::Invalid));

@@ -45,7 +45,7 @@ async fn liar(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
+async fn liar_cannot_hide_or_duplicate_payment() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
@@ -71,12 +71,12 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
         .body()
     };
     let mut validators = [lying, chain.rpc(1), chain.rpc(2)];
-    let reader = chain.sdk(&validators, LONG);
+    let reader = chain.sdk(&validators, TEST_TIMEOUT);
     let alone = chain.sdk(&[lying], Duration::from_secs(3));
     validators.rotate_right(home);
 
     let paid = chain
-        .sdk(&validators, LONG)
+        .sdk(&validators, TEST_TIMEOUT)
         .act(&chain.user, pay())
         .await
         .unwrap();
@@ -117,10 +117,10 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
         Err(ChainError::NotFound(_))
     ));
 
-    let follower = Chain::new(4);
+    let other_chain = Chain::new(4);
     assert!(
-        follower
-            .sdk(&[chain.rpc(1)], LONG)
+        other_chain
+            .sdk(&[chain.rpc(1)], TEST_TIMEOUT)
             .holdings(&payee)
             .await
             .unwrap_err()
@@ -131,7 +131,7 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn proof_from_an_ended_epoch_is_rejected_also_by_a_later_process() {
+async fn ended_epoch_proof_is_rejected_across_clients() {
     let mut chain = Chain::with(4, |file| file.parameters.checkpoint_interval = 2);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
@@ -155,7 +155,8 @@ async fn proof_from_an_ended_epoch_is_rejected_also_by_a_later_process() {
     let (retired, _server) = liar(chain.rpc(0), replay).await;
 
     let file = chain.root.path().join("epochs");
-    let client = |validators: &[SocketAddr]| chain.sdk(validators, LONG).with_epoch_file(&file);
+    let client =
+        |validators: &[SocketAddr]| chain.sdk(validators, TEST_TIMEOUT).with_epoch_file(&file);
     let (_, before) = client(&[retired]).holdings(&account).await.unwrap();
 
     let mut keys: Vec<_> = chain

@@ -15,7 +15,7 @@ fn transfer(to: AccountId, units: u64) -> Body {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved() {
+async fn fees_start_with_their_epoch_and_are_reserved() {
     let mut chain = Chain::with(4, |file| file.parameters.checkpoint_interval = 2);
     (0..4).for_each(|i| chain.start(i));
 
@@ -49,7 +49,7 @@ async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved(
         chain.wait(i, "the next epoch", |s| s.epoch == 1).await;
     }
 
-    let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG);
+    let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), TEST_TIMEOUT);
     let poor = KeyFile::generate().unwrap();
     let funded = sdk
         .act(&chain.user, transfer(poor.account(), 50))
@@ -92,11 +92,11 @@ async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_validator_holds_it() {
+async fn status_reports_pending_dropped_and_expired() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(3, 0..1).await;
-    let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG);
+    let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), TEST_TIMEOUT);
     let holder = chain.client(3).await;
 
     let now = wmall_runtime::clock::now_ms();
@@ -127,7 +127,7 @@ async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_vali
     );
 
     chain.put(0, 1..3).await;
-    let deadline = tokio::time::Instant::now() + LONG;
+    let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     for (id, state) in ids
         .into_iter()
         .zip([TransactionState::Dropped, TransactionState::Expired])
@@ -151,13 +151,13 @@ async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_vali
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn transfer_to_a_mistyped_id_appears_in_the_statement_of_the_account_that_got_it() {
+async fn mistyped_transfer_appears_in_recipient_statement() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let owner = AccountId([7; 32]);
     let mut mistyped = AccountId([7; 32]);
     mistyped.0[31] = 8;
-    let sdk = chain.sdk(&[chain.rpc(0)], LONG);
+    let sdk = chain.sdk(&[chain.rpc(0)], TEST_TIMEOUT);
     chain.wait(0, "it votes", |s| s.state == "active").await;
 
     for (to, units) in [(owner, 5), (mistyped, 3)] {

@@ -33,7 +33,7 @@ pub(super) async fn serve<C: Send + Sync + 'static>(
 }
 
 /// Starts a mock validator that returns `status` after the delay `after`, and never responds to a submission.
-async fn stalled(status: &StatusView, after: Duration) -> (SocketAddr, ServerHandle) {
+async fn stalled_validator(status: &StatusView, after: Duration) -> (SocketAddr, ServerHandle) {
     let mut calls = RpcModule::new(json!(status));
     calls
         .register_async_method("chain_submit", |_, _, _| std::future::pending::<bool>())
@@ -46,9 +46,9 @@ async fn stalled(status: &StatusView, after: Duration) -> (SocketAddr, ServerHan
     serve(calls).await
 }
 
-/// Starts a proxy for a validator that simulates a lagging index: the first `questions` history
+/// Starts a proxy for a validator that simulates a lagging index: the first `empty_responses` history
 /// requests return nothing.
-async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHandle) {
+async fn lagging_proxy(validator: SocketAddr, empty_responses: u32) -> (SocketAddr, ServerHandle) {
     let client = WsClientBuilder::default()
         .build(format!("ws://{validator}"))
         .await
@@ -67,7 +67,7 @@ async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHa
         let registered = calls.register_async_method(name, move |params, relay, _| async move {
             let (client, asked) = &*relay;
             let params = params.parse::<Vec<Value>>().unwrap_or_default();
-            if name == "chain_history" && asked.fetch_add(1, Ordering::Relaxed) < questions {
+            if name == "chain_history" && asked.fetch_add(1, Ordering::Relaxed) < empty_responses {
                 return Ok(json!({ "entries": [], "next": params[1] }));
             }
 
@@ -86,21 +86,21 @@ async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHa
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn send_bypasses_stalled_validators_and_never_reports_a_false_failure() {
+async fn send_skips_stalled_validators_or_times_out() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let status = chain.wait(0, "it votes", |s| s.state == "active").await;
 
-    let (silent, _first) = stalled(&status, Duration::MAX).await;
-    let (taking, _second) = stalled(&status, Duration::ZERO).await;
+    let (silent, _first) = stalled_validator(&status, Duration::MAX).await;
+    let (taking, _second) = stalled_validator(&status, Duration::ZERO).await;
     // The SDK skips a validator this slow if there are others to try, but waits for it if it is the
     // last.
-    let (slow, _third) = stalled(&status, Duration::from_secs(6)).await;
+    let (slow, _third) = stalled_validator(&status, Duration::from_secs(6)).await;
 
     let transaction: Transaction = decode(&chain.record(0).0).unwrap();
     let mut validators = [silent, taking, chain.rpc(0)];
     validators.rotate_right(usize::from(chain.user.account().0[0]) % 3);
-    let patient = chain.sdk(&validators, LONG);
+    let patient = chain.sdk(&validators, TEST_TIMEOUT);
     let alone = chain.sdk(&[taking], Duration::from_secs(1));
     let last = chain.sdk(&[slow], Duration::from_secs(11));
 
@@ -126,7 +126,7 @@ async fn send_bypasses_stalled_validators_and_never_reports_a_false_failure() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
+async fn history_and_ingest_cope_with_short_indexes() {
     let mut chain = Chain::new(4);
     for (config, blocks) in chain.configs.iter_mut().zip([0, 25]) {
         config.raw.rpc.as_mut().unwrap().index_blocks = blocks;
@@ -139,15 +139,15 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
         nonce += 1;
     }
 
-    let all = chain.sdk(&[0, 1, 2].map(|i| chain.rpc(i)), LONG);
+    let all = chain.sdk(&[0, 1, 2].map(|i| chain.rpc(i)), TEST_TIMEOUT);
     let history = all
         .history(Subject::Topic("t".into()), PlaceView::default(), 1)
         .await
         .unwrap();
     assert_eq!(history.entries.len(), 1);
 
-    let (lagging, _relay) = lagging(chain.rpc(1), 4).await;
-    let short = chain.sdk(&[chain.rpc(0), lagging], LONG);
+    let (lagging, _relay) = lagging_proxy(chain.rpc(1), 4).await;
+    let short = chain.sdk(&[chain.rpc(0), lagging], TEST_TIMEOUT);
     let file = chain.root.path().join("file");
     std::fs::write(&file, b"a file").unwrap();
     let progress: wmall_client::Progress = Arc::new(|_| {});
@@ -165,8 +165,8 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
         final_height: 1,
         ..chain.wait(0, "it votes", |s| s.state == "active").await
     };
-    let (unproving, _server) = stalled(&earlier, Duration::ZERO).await;
-    let reader = chain.sdk(&[unproving, chain.rpc(1)], LONG);
+    let (unproving, _server) = stalled_validator(&earlier, Duration::ZERO).await;
+    let reader = chain.sdk(&[unproving, chain.rpc(1)], TEST_TIMEOUT);
     let checked = reader.check_ingested(&file).await.unwrap();
     assert_eq!(checked.parts, 1);
 
@@ -187,7 +187,7 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
 }
 
 /// Starts a proxy that forwards a validator's responses at 20 kB/s per connection.
-async fn throttled(validator: SocketAddr) -> SocketAddr {
+async fn throttled_proxy(validator: SocketAddr) -> SocketAddr {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -215,12 +215,12 @@ async fn throttled(validator: SocketAddr) -> SocketAddr {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_block_that_takes_longer_than_the_timeout_is_exported() {
+async fn slow_block_export_outlasts_timeout() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
 
     let client = chain.client(0).await;
-    let record = chain.act(
+    let record = chain.sign_as_user(
         0,
         Record {
             topic: "t".into(),
@@ -236,7 +236,7 @@ async fn a_block_that_takes_longer_than_the_timeout_is_exported() {
         .height
         .unwrap();
 
-    let slow = throttled(chain.rpc(0)).await;
+    let slow = throttled_proxy(chain.rpc(0)).await;
     let (found, _) = chain
         .sdk(&[slow], Duration::from_millis(100))
         .export(height)

@@ -10,7 +10,7 @@ use wmall_rbft::Sequence;
 use super::*;
 use crate::storage::block_log::BlockLog;
 use crate::storage::snapshots::{
-    Fetching, Snapshots, SuccessionError, check_succession, succeed, take,
+    SnapshotDownload, Snapshots, SuccessionError, check_succession, succeed, take,
 };
 use crate::storage::state::LedgerState;
 use crate::take_snapshot;
@@ -18,7 +18,7 @@ use crate::take_snapshot;
 /// When more than F validators have lost everything, the chain halts permanently. A successor chain starts
 /// from its last state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_successor_goes_on_with_the_last_state() {
+async fn successor_chain_inherits_last_state() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..15).await;
@@ -41,7 +41,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     assert!(chain.parts_of(1).ledger.snapshots.at(running).is_some());
 
     // Simulate a power failure after a snapshot was fetched and before its state was built.
-    let data = chain.data(1);
+    let data = chain.data_dir(1);
     for lost in [
         "state",
         "index",
@@ -52,15 +52,15 @@ async fn a_successor_goes_on_with_the_last_state() {
         std::fs::remove_dir_all(data.join(lost)).unwrap();
     }
 
-    let there = chain.parts_of(1);
+    let reopened = chain.parts_of(1);
     assert_eq!(
         (
-            there.ledger.state().head().sequence,
-            there.ledger.blocks.first()
+            reopened.ledger.state().head().sequence,
+            reopened.ledger.blocks.first()
         ),
         (running, running.next())
     );
-    drop(there);
+    drop(reopened);
 
     let holdings = {
         let parts = chain.parts_of(0);
@@ -82,7 +82,7 @@ async fn a_successor_goes_on_with_the_last_state() {
 
     let old = chain.genesis.clone();
     let directory = chain.root.path().join("successor");
-    let predecessor = succeed(&old, &chain.data(0).join("snapshots"), &directory).unwrap();
+    let predecessor = succeed(&old, &chain.data_dir(0).join("snapshots"), &directory).unwrap();
     assert_eq!(predecessor.chain, old.id().0.0);
     assert!(
         succeed(
@@ -90,7 +90,7 @@ async fn a_successor_goes_on_with_the_last_state() {
                 time: old.time.plus(1),
                 ..old.clone()
             },
-            &chain.data(0).join("snapshots"),
+            &chain.data_dir(0).join("snapshots"),
             &directory
         )
         .is_err()
@@ -104,7 +104,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     let file = ChainFile {
         predecessor: Some(predecessor),
         assets: Vec::new(),
-        ..first_chain(&chain.user)
+        ..default_chain_file(&chain.user)
     };
     files.create(&file).unwrap();
 
@@ -160,12 +160,12 @@ async fn a_successor_goes_on_with_the_last_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
+async fn snapshot_restores_state_and_proves_old_blocks() {
     take_fetch_and_load(None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_comes_back_from_a_split_snapshot() {
+async fn split_snapshot_restores_state() {
     // The index of so small a state has room for only a few splits, so a part must be able to hold
     // the largest table.
     take_fetch_and_load(Some(1400)).await;
@@ -194,25 +194,26 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     assert!(!snapshots.is_due(sequence));
 
     // Fetch the snapshot as another validator would.
-    let there = tempfile::tempdir().unwrap();
-    let theirs = Arc::new(Snapshots::open(there.path(), 10).unwrap());
+    let peer_directory = tempfile::tempdir().unwrap();
+    let peer_snapshots = Arc::new(Snapshots::open(peer_directory.path(), 10).unwrap());
     let offered = (*snapshots.newest().unwrap()).clone();
     assert_eq!(offered.index.parts.len() > 1, part_bytes.is_some());
 
     let mut forged = offered.clone();
     forged.index.parts[0].root.0[0] ^= 1;
     assert!(
-        Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone())
+        SnapshotDownload::begin(peer_snapshots.clone(), forged, parts.ledger.client.clone())
             .await
             .is_err()
     );
 
-    let mut fetching = Fetching::begin(theirs.clone(), offered, parts.ledger.client.clone())
-        .await
-        .unwrap();
+    let mut fetching =
+        SnapshotDownload::begin(peer_snapshots.clone(), offered, parts.ledger.client.clone())
+            .await
+            .unwrap();
     let first = fetching.next().unwrap();
     std::fs::write(&first.path, b"something else").unwrap();
-    assert!(fetching.written().await.is_err());
+    assert!(fetching.accept_file().await.is_err());
     assert_eq!(
         fetching.next().unwrap().file,
         first.file,
@@ -221,7 +222,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
 
     while let Some(next) = fetching.next() {
         std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
-        fetching.written().await.unwrap();
+        fetching.accept_file().await.unwrap();
     }
     let snapshot = fetching.finish().await.unwrap();
 
@@ -229,12 +230,13 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     // must survive.
     let mut forged = (*snapshot).clone();
     std::mem::swap(&mut forged.index.history, &mut forged.index.parts[0].file);
-    let mut fetching = Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone())
-        .await
-        .unwrap();
+    let mut fetching =
+        SnapshotDownload::begin(peer_snapshots.clone(), forged, parts.ledger.client.clone())
+            .await
+            .unwrap();
     let next = fetching.next().expect("its files do not count as fetched");
     std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
-    assert!(fetching.written().await.is_err());
+    assert!(fetching.accept_file().await.is_err());
 
     let mut state = LedgerState::open(
         Box::new(MemoryStore::default()),
@@ -242,7 +244,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         |_| Ok(()),
     )
     .unwrap();
-    theirs.load(&snapshot, &mut state).unwrap();
+    peer_snapshots.load(&snapshot, &mut state).unwrap();
     assert_eq!(
         (state.head(), state.is_certified()),
         (parts.ledger.state().head(), true)
@@ -259,10 +261,12 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     let blocks = BlockLog::open(log.path(), disk.clone(), &chain.genesis.id(), || {
         None::<std::iter::Empty<_>>
     });
-    theirs.begin_log(&snapshot, &blocks.unwrap()).unwrap();
+    peer_snapshots
+        .begin_log(&snapshot, &blocks.unwrap())
+        .unwrap();
     std::fs::remove_dir_all(log.path().join("index")).unwrap();
     let blocks = BlockLog::open(log.path(), disk, &chain.genesis.id(), || {
-        theirs.newest_history()
+        peer_snapshots.newest_history()
     })
     .unwrap();
 
@@ -318,7 +322,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
 async fn view_keeps_its_state_while_blocks_become_final() {
     let mut chain = Chain::new(4);
     (1..4).for_each(|i| chain.start(i));
-    let ledger = chain.start_open(0).await.ledger.clone();
+    let ledger = chain.start_with_parts(0).await.ledger.clone();
     let user = chain.user.account();
     let nonce = |view: &crate::storage::view::StateView| {
         let account = wmall_ledger::Reader(view).account(&user).unwrap();
@@ -342,10 +346,10 @@ async fn view_keeps_its_state_while_blocks_become_final() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn state_past_its_stable_checkpoint_is_neither_proven_nor_copied() {
+async fn state_past_stable_is_neither_proven_nor_copied() {
     let mut chain = Chain::new(4);
     (1..4).for_each(|i| chain.start(i));
-    let ledger = chain.start_open(0).await.ledger.clone();
+    let ledger = chain.start_with_parts(0).await.ledger.clone();
     chain.put(0, 0..1).await;
     for i in 1..4 {
         chain.stop(i).await;
@@ -368,7 +372,7 @@ async fn state_past_its_stable_checkpoint_is_neither_proven_nor_copied() {
             transactions: Vec::new(),
         };
         let done = wmall_ledger::execute(&wmall_chain_runtime::Modules, &*state, &block).unwrap();
-        state.add(&done.header, done.writes, true).unwrap();
+        state.apply_block(&done.header, done.writes, true).unwrap();
         state.settle().unwrap();
     }
 

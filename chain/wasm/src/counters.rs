@@ -7,7 +7,7 @@
 use wasm_encoder::{BlockType, Encode, InstructionSink};
 use wasmparser::{FuncValidator, FunctionBody, Operator, ValidatorResources};
 
-use crate::limits::{FRAME, InvalidCode, MAX_STACK, PAGE_STEPS, at_most};
+use crate::limits::{FRAME_OVERHEAD, InvalidCode, MAX_STACK, PAGE_STEPS, at_most};
 
 /// Cost in steps of the instructions injected at a function's entry, and in each loop iteration.
 const ENTRY_STEPS: u64 = 32;
@@ -26,7 +26,7 @@ pub(crate) struct Counters {
 }
 
 /// Instructions to insert at an offset.
-enum Edit {
+enum Injection {
     /// Charges the region with this index.
     Charge(usize),
     /// Charges a `memory.copy` or `memory.fill` by its length.
@@ -180,24 +180,24 @@ impl Counters {
             match operator {
                 Operator::Block { .. } | Operator::If { .. } => open.push(region),
                 Operator::Loop { .. } => {
-                    edits.push((reader.original_position(), Edit::Charge(regions.len())));
+                    edits.push((reader.original_position(), Injection::Charge(regions.len())));
                     open.push(regions.len());
                     regions.push(LOOP_STEPS);
                 }
                 Operator::End => drop(open.pop()),
-                Operator::Return => edits.push((offset, Edit::Leave)),
+                Operator::Return => edits.push((offset, Injection::Leave)),
                 Operator::MemoryCopy { .. } | Operator::MemoryFill { .. } => {
-                    edits.push((offset, Edit::Bulk))
+                    edits.push((offset, Injection::Bulk))
                 }
-                Operator::MemoryGrow { .. } => edits.push((offset, Edit::Grow)),
+                Operator::MemoryGrow { .. } => edits.push((offset, Injection::Grow)),
                 _ => {}
             }
         }
 
         validator.finish(reader.original_position())?;
-        edits.push((body.range().end, Edit::Leave));
+        edits.push((body.range().end, Injection::Leave));
 
-        let frame = FRAME + validator.len_locals() + height;
+        let frame = FRAME_OVERHEAD + validator.len_locals() + height;
         let mut bytes = module[body.range().start..copied].to_vec();
         let code = &mut InstructionSink::new(&mut bytes);
         self.charge(code, regions[0]);
@@ -215,10 +215,10 @@ impl Counters {
             copied = offset;
             let code = &mut InstructionSink::new(&mut bytes);
             match edit {
-                Edit::Charge(region) => self.charge(code, regions[region]),
-                Edit::Bulk => self.charge_length(code),
-                Edit::Grow => self.charge_pages(code),
-                Edit::Leave => self.move_stack(code, -(frame as i32)),
+                Injection::Charge(region) => self.charge(code, regions[region]),
+                Injection::Bulk => self.charge_length(code),
+                Injection::Grow => self.charge_pages(code),
+                Injection::Leave => self.move_stack(code, -(frame as i32)),
             }
         }
 

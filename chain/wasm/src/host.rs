@@ -23,7 +23,7 @@ pub enum Function {
 }
 
 impl Function {
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "response" => Self::Response,
             "input" => Self::Input,

@@ -20,9 +20,9 @@ use crate::limits::{
 };
 
 /// The exports that instrumenting adds. No method can have these names.
-pub(crate) const STEPS: &str = "host.steps";
-pub(crate) const MEMORY: &str = "host.memory";
-pub(crate) const START: &str = "host.start";
+pub(crate) const STEPS_EXPORT: &str = "host.steps";
+pub(crate) const MEMORY_EXPORT: &str = "host.memory";
+pub(crate) const START_EXPORT: &str = "host.start";
 
 const FEATURES: WasmFeatures = WasmFeatures::MUTABLE_GLOBAL
     .union(WasmFeatures::SIGN_EXTENSION)
@@ -50,12 +50,12 @@ pub struct Instrumented {
 
 /// The items of a section that is rewritten.
 #[derive(Default)]
-struct Items {
+struct SectionItems {
     count: u32,
     bytes: Vec<u8>,
 }
 
-impl Items {
+impl SectionItems {
     /// Counts one more item, and returns the buffer to encode it into.
     fn push(&mut self) -> &mut Vec<u8> {
         self.count += 1;
@@ -77,19 +77,19 @@ impl Items {
 
 #[derive(Default)]
 struct Rewriter {
-    done: Instrumented,
+    output: Instrumented,
     types: Vec<FuncType>,
     /// The index of each function's type.
     functions: Vec<u32>,
     max_pages: Option<u64>,
-    globals: Items,
-    exports: Items,
-    bodies: Items,
+    globals: SectionItems,
+    exports: SectionItems,
+    bodies: SectionItems,
 }
 
 impl Rewriter {
     /// Bounds the items of a section before the validator spends time on them.
-    fn count(&mut self, payload: &Payload<'_>) -> Result<(), InvalidCode> {
+    fn check_item_count(&mut self, payload: &Payload<'_>) -> Result<(), InvalidCode> {
         let (count, max, what) = match payload {
             Payload::TypeSection(all) => {
                 for kind in all.clone().into_iter_err_on_gc_types().take(128) {
@@ -109,7 +109,7 @@ impl Rewriter {
             _ => return Ok(()),
         };
 
-        self.done.load_work += ITEM_WORK * u64::from(count);
+        self.output.load_work += ITEM_WORK * u64::from(count);
         at_most(count, max, what)
     }
 
@@ -120,11 +120,11 @@ impl Rewriter {
                 let expected = FuncType::new([ValType::I32; 2], [ValType::I32]);
                 for import in all {
                     let import = import?;
-                    match (import.module, Function::named(import.name), import.ty) {
+                    match (import.module, Function::from_name(import.name), import.ty) {
                         ("host", Some(function), TypeRef::Func(kind))
                             if self.types[kind as usize] == expected =>
                         {
-                            self.done.imports.push(function);
+                            self.output.imports.push(function);
                             self.functions.push(kind);
                         }
                         _ => {
@@ -156,11 +156,11 @@ impl Rewriter {
                 for memory in all.into_iter().flatten() {
                     at_most(memory.initial, MAX_PAGES, "pages of memory")?;
                     self.max_pages = Some(memory.maximum.unwrap_or(MAX_PAGES).min(MAX_PAGES));
-                    self.done.load_work += memory.initial * PAGE_STEPS / STEPS_PER_WORK;
+                    self.output.load_work += memory.initial * PAGE_STEPS / STEPS_PER_WORK;
                 }
             }
             Payload::GlobalSection(all) => {
-                self.globals = Items {
+                self.globals = SectionItems {
                     count: all.count(),
                     bytes: code[all.original_position()..all.range().end].into(),
                 };
@@ -178,13 +178,13 @@ impl Rewriter {
 
                     self.exports
                         .export(export.name, ExportKind::Func, export.index);
-                    self.done.methods.push(export.name.into());
+                    self.output.methods.push(export.name.into());
                 }
             }
             // Export the start function, so that the host can call it after setting the step
             // counter.
             Payload::StartSection { func, .. } => {
-                self.exports.export(START, ExportKind::Func, func)
+                self.exports.export(START_EXPORT, ExportKind::Func, func)
             }
             _ => {}
         }
@@ -206,8 +206,8 @@ impl Rewriter {
     fn finish(mut self, mut sections: BTreeMap<u8, Vec<u8>>) -> Result<Instrumented, InvalidCode> {
         use wasm_encoder::ValType::{I32, I64};
         self.exports
-            .export(STEPS, ExportKind::Global, self.counters()?.steps);
-        self.exports.export(MEMORY, ExportKind::Memory, 0);
+            .export(STEPS_EXPORT, ExportKind::Global, self.counters()?.steps);
+        self.exports.export(MEMORY_EXPORT, ExportKind::Memory, 0);
 
         for val_type in [I64, I32, I32] {
             let zero = if val_type == I64 {
@@ -229,7 +229,7 @@ impl Rewriter {
         }
         sections.insert(SectionId::Global.into(), self.globals.section());
         sections.insert(SectionId::Export.into(), self.exports.section());
-        self.done.load_work += MODULE_WORK + BYTE_WORK * self.bodies.bytes.len() as u64;
+        self.output.load_work += MODULE_WORK + BYTE_WORK * self.bodies.bytes.len() as u64;
         sections.insert(SectionId::Code.into(), self.bodies.section());
 
         let mut module = Module::new();
@@ -238,7 +238,7 @@ impl Rewriter {
         }
         Ok(Instrumented {
             code: module.finish(),
-            ..self.done
+            ..self.output
         })
     }
 }
@@ -262,7 +262,7 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
 
     for payload in parser.parse_all(code) {
         let payload = payload?;
-        rewriter.count(&payload)?;
+        rewriter.check_item_count(&payload)?;
         if let ValidPayload::Func(function, body) = validator.payload(&payload)? {
             let result = match rewriter.types[function.ty as usize].results() {
                 [] => BlockType::Empty,
@@ -277,7 +277,7 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
                 result,
                 rewriter.bodies.push(),
             )?;
-            rewriter.done.load_work += u64::from(frame);
+            rewriter.output.load_work += u64::from(frame);
             at_most(
                 rewriter.bodies.bytes.len(),
                 MAX_INSTRUMENTED,

@@ -5,9 +5,9 @@ pub const MAX_CODE: usize = 48 << 10;
 /// Maximum memory, in pages of 64 KiB.
 pub(crate) const MAX_PAGES: u64 = 64;
 /// Maximum total size of the active stack frames. A frame's size is its number of locals, plus its
-/// deepest operand stack, plus [`FRAME`].
+/// deepest operand stack, plus [`FRAME_OVERHEAD`].
 pub(crate) const MAX_STACK: u32 = 16 << 10;
-pub(crate) const FRAME: u32 = 16;
+pub(crate) const FRAME_OVERHEAD: u32 = 16;
 /// Number of steps in one unit of the ledger's work.
 pub(crate) const STEPS_PER_WORK: u64 = 8;
 /// Steps charged for each new page of memory.

@@ -12,8 +12,8 @@ use wasmi::{
 use wasmi_core::LimiterError;
 
 use crate::host::{Function, Host, Stop};
-use crate::instrument::{Instrumented, MEMORY, START, STEPS, instrument};
-use crate::limits::{FRAME, InvalidCode, MAX_STACK, STEPS_PER_WORK};
+use crate::instrument::{Instrumented, MEMORY_EXPORT, START_EXPORT, STEPS_EXPORT, instrument};
+use crate::limits::{FRAME_OVERHEAD, InvalidCode, MAX_STACK, STEPS_PER_WORK};
 
 /// Base work charged for calling a host function. Each byte of its request and response costs one
 /// more unit.
@@ -46,9 +46,9 @@ fn out_of_memory() -> ! {
 }
 
 /// Observes failed allocations. The injected counters enforce the limits.
-struct Allocations;
+struct AllocationObserver;
 
-impl ResourceLimiter for Allocations {
+impl ResourceLimiter for AllocationObserver {
     fn memory_growing(
         &mut self,
         _: usize,
@@ -105,7 +105,7 @@ struct Session<'a> {
     granted: i64,
     steps: u64,
     response: String,
-    allocations: Allocations,
+    allocations: AllocationObserver,
 }
 
 /// Charges the host for `work` and for the steps used since the previous call, then resets the step
@@ -130,7 +130,7 @@ fn settle<'a>(mut store: impl AsContextMut<Data = Session<'a>>, work: u64) -> Re
 }
 
 /// Serves a host function, and returns the length of the response.
-fn serve(
+fn call_host(
     mut caller: Caller<'_, Session<'_>>,
     function: Function,
     start: u32,
@@ -165,13 +165,13 @@ fn serve(
     }
 
     session.response = session.host.call(function, &fields)?;
-    let responded = session.response.len() as u32;
-    settle(caller, u64::from(length) + u64::from(responded)).map(|()| responded)
+    let response_length = session.response.len() as u32;
+    settle(caller, u64::from(length) + u64::from(response_length)).map(|()| response_length)
 }
 
 fn import(function: Function) -> impl Fn(Caller<'_, Session<'_>>, u32, u32) -> Result<u32, Error> {
     move |caller, start, length| {
-        serve(caller, function, start, length)
+        call_host(caller, function, start, length)
             .map_err(|Stop| TrapCode::UnreachableCodeReached.into())
     }
 }
@@ -222,7 +222,7 @@ impl Program {
         let mut config = Config::default();
         // The stack counter traps long before these limits.
         config
-            .set_max_recursion_depth(2 * (MAX_STACK / FRAME) as usize)
+            .set_max_recursion_depth(2 * (MAX_STACK / FRAME_OVERHEAD) as usize)
             .set_max_stack_height(256 * MAX_STACK as usize);
 
         // An engine never frees code, so each module has its own.
@@ -244,7 +244,7 @@ impl Program {
             granted: 0,
             steps: 0,
             response: String::new(),
-            allocations: Allocations,
+            allocations: AllocationObserver,
         };
         let mut store = Store::new(self.module.engine(), session);
         store.limiter(|session| &mut session.allocations);
@@ -266,14 +266,18 @@ impl Program {
         let imports = Vec::from_iter(self.instrumented.imports.iter().map(wrap));
         let instance = Instance::new(&mut *store, &self.module, &imports).map_err(stopped)?;
         store.data_mut().exports = instance
-            .get_global(&*store, STEPS)
-            .zip(instance.get_memory(&*store, MEMORY));
+            .get_global(&*store, STEPS_EXPORT)
+            .zip(instance.get_memory(&*store, MEMORY_EXPORT));
         settle(&mut *store, 0)?;
 
         let method = method
             .map(|name| instance.get_func(&*store, name).ok_or(Stop))
             .transpose()?;
-        for function in instance.get_func(&*store, START).into_iter().chain(method) {
+        for function in instance
+            .get_func(&*store, START_EXPORT)
+            .into_iter()
+            .chain(method)
+        {
             function.call(&mut *store, &[], &mut []).map_err(stopped)?;
         }
         Ok(())

@@ -199,7 +199,7 @@ fn every_exit_of_a_function_releases_its_frame() {
 }
 
 #[test]
-fn floats_unknown_features_and_access_to_the_counters_are_rejected() {
+fn unsupported_code_and_counter_access_are_rejected() {
     for code in [
         vec![F32Const(1.0), I32ReinterpretF32],
         vec![Unreachable, I32TruncF64S],

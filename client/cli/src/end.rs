@@ -21,14 +21,14 @@ use crate::exit::{STDOUT_CLOSED, by_signal};
 
 /// The events that terminate a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Watched {
+struct ExitTriggers {
     signals: bool,
     stdout: bool,
 }
 
-impl Watched {
-    fn of(command: &Command) -> Self {
-        let lives_on = matches!(
+impl ExitTriggers {
+    fn for_command(command: &Command) -> Self {
+        let handles_own_signals = matches!(
             command,
             Command::MetadataNode(Lazy(RoleCommand::Run { .. }))
                 | Command::Gateway(Lazy(RoleCommand::Run { .. }))
@@ -36,7 +36,7 @@ impl Watched {
                 | Command::Validator(Lazy(ValidatorCommand::Role(RoleCommand::Run { .. })))
                 | Command::Devnet(Lazy(DevnetCommand::Up { .. } | DevnetCommand::Demo { .. }))
         );
-        let changes_folders = matches!(
+        let modifies_directories = matches!(
             command,
             Command::Points(Lazy(PointsCommand::Connector(_)))
                 | Command::MetadataNode(_)
@@ -52,15 +52,15 @@ impl Watched {
         );
 
         Self {
-            signals: !lives_on,
-            stdout: !changes_folders,
+            signals: !handles_own_signals,
+            stdout: !modifies_directories,
         }
     }
 }
 
 /// Starts watching for the events that terminate `command`. Must be called inside a tokio runtime.
 pub(crate) fn watch(command: &Command) {
-    let Watched { signals, stdout } = Watched::of(command);
+    let ExitTriggers { signals, stdout } = ExitTriggers::for_command(command);
     if signals {
         watch_signals();
     }
@@ -70,7 +70,7 @@ pub(crate) fn watch(command: &Command) {
 }
 
 /// Removes unfinished output files and exits the process. May be called from any thread.
-fn finish(code: u8) -> ! {
+fn clean_up_and_exit(code: u8) -> ! {
     wmall_runtime::out_file::remove_all();
     std::process::exit(i32::from(code))
 }
@@ -124,7 +124,7 @@ fn watch_stdout() {
         let mut fds = [PollFd::from_borrowed_fd(stdout.as_fd(), PollFlags::empty())];
         match poll(&mut fds, None) {
             Ok(_) if fds[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) => {
-                finish(STDOUT_CLOSED)
+                clean_up_and_exit(STDOUT_CLOSED)
             }
             Err(rustix::io::Errno::INTR) => {}
             // Stdout cannot be polled. The next write will detect that it is closed.
@@ -139,12 +139,12 @@ mod tests {
 
     use super::*;
 
-    fn of(line: &str) -> Watched {
-        Watched::of(&crate::args::Args::parse_from(line.split(' ')).command)
+    fn triggers_for(line: &str) -> ExitTriggers {
+        ExitTriggers::for_command(&crate::args::Args::parse_from(line.split(' ')).command)
     }
 
     #[test]
-    fn closed_stdout_does_not_interrupt_commands_that_modify_directories() {
+    fn exit_triggers_depend_on_the_command() {
         for line in [
             "wmall events -f",
             "wmall ls b",
@@ -152,8 +152,8 @@ mod tests {
             "wmall meta snapshot save f",
         ] {
             assert_eq!(
-                of(line),
-                Watched {
+                triggers_for(line),
+                ExitTriggers {
                     signals: true,
                     stdout: true
                 },
@@ -168,8 +168,8 @@ mod tests {
             "wmall meta recover",
         ] {
             assert_eq!(
-                of(line),
-                Watched {
+                triggers_for(line),
+                ExitTriggers {
                     signals: true,
                     stdout: false
                 },
@@ -184,8 +184,8 @@ mod tests {
             "wmall devnet up --dir d",
         ] {
             assert_eq!(
-                of(line),
-                Watched {
+                triggers_for(line),
+                ExitTriggers {
                     signals: false,
                     stdout: false
                 },
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn ignored_signals_are_those_of_the_mask() {
+    fn ignored_signals_are_read_from_proc_status() {
         let status =
             "Name:\twmall\nSigBlk:\t0000000000000000\nSigIgn:\t0000000000001001\nSigCgt:\t0\n";
         assert_eq!(ignored_signals(status), 1 << 12 | 1, "SIGPIPE and SIGHUP");

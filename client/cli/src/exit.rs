@@ -127,8 +127,8 @@ impl Failure {
     }
 
     /// Creates the error that reports health findings through the exit code.
-    pub(crate) fn unhealthy(errors: bool, findings: usize) -> Self {
-        let (code, exit) = if errors {
+    pub(crate) fn unhealthy(has_errors: bool, findings: usize) -> Self {
+        let (code, exit) = if has_errors {
             ("health_error", ERRORS)
         } else {
             ("health_warning", WARNINGS)
@@ -141,7 +141,7 @@ impl Failure {
     }
 
     /// Creates a timeout error for a job or transaction that is still in progress.
-    pub(crate) fn goes_on(why: impl Into<String>) -> Self {
+    pub(crate) fn still_running(why: impl Into<String>) -> Self {
         Self::new("timeout", why, STILL_RUNNING)
     }
 
@@ -180,7 +180,7 @@ impl Failure {
     }
 
     /// Creates an error for an action that fails on the ledger with the result code `code`.
-    pub(crate) fn of_result(code: u16, why: impl Display) -> Self {
+    pub(crate) fn from_result_code(code: u16, why: impl Display) -> Self {
         let result = wmall_chain_runtime::result_code(code);
         let why = why.to_string().replace(char::is_control, " ");
         Self {
@@ -357,7 +357,7 @@ impl From<ChainError> for Failure {
                 Self::new(ErrorCode::Unreachable.as_str(), why, UNREACHABLE)
                     .hint("`wmall chain status` shows which validators respond")
             }
-            ChainError::Timeout { .. } => Self::goes_on(why).hint(
+            ChainError::Timeout { .. } => Self::still_running(why).hint(
                 "check the transaction with `wmall chain tx ID`, or allow more time with --timeout",
             ),
             ChainError::Denied(_) => Self::new(ErrorCode::Denied.as_str(), why, DENIED)
@@ -400,9 +400,9 @@ impl From<PlanError> for Failure {
     fn from(error: PlanError) -> Self {
         match error {
             PlanError::Rejected(why) => {
-                Self::of_result(why.code, format!("{why}; nothing was sent or charged"))
+                Self::from_result_code(why.code, format!("{why}; nothing was sent or charged"))
             }
-            PlanError::Failed(why) => Self::of_result(why.code, why),
+            PlanError::Failed(why) => Self::from_result_code(why.code, why),
             PlanError::Draft(why) => why.into(),
             PlanError::NonceUsed(error) => Self::from(error).hint(
                 "another transaction has used this draft's nonce; create and sign a new draft",

@@ -41,7 +41,7 @@ fn json_lines<T: Serialize>(items: &[T]) -> serde_json::Result<String> {
 }
 
 /// Prints text to stdout verbatim. Fails if stdout is closed, which ends the command.
-fn text(text: &str) -> Result<(), Failure> {
+fn print_raw(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())
         .and_then(|()| out.flush())
@@ -62,10 +62,10 @@ pub(crate) fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>
     for row in rows {
         table.add_row(row);
     }
-    lines_of(&table)
+    render_trimmed(&table)
 }
 
-fn lines_of(table: &Table) -> String {
+fn render_trimmed(table: &Table) -> String {
     table
         .lines()
         .map(|l| l.trim_end().to_string())
@@ -80,7 +80,7 @@ pub(crate) struct Listing {
     columns: &'static [&'static str],
     /// Column widths so far, or `None` before the first page.
     widths: Option<Vec<usize>>,
-    any: bool,
+    has_items: bool,
 }
 
 impl Listing {
@@ -89,7 +89,7 @@ impl Listing {
             format,
             columns,
             widths: None,
-            any: false,
+            has_items: false,
         }
     }
 
@@ -99,12 +99,12 @@ impl Listing {
         items: &[T],
         row: impl Fn(&T) -> Vec<String>,
     ) -> Result<(), Failure> {
-        text(&self.page_text(items, row)?)
+        print_raw(&self.page_text(items, row)?)
     }
 
     /// Prints all pages of a list. `fetch` receives the last item of the previous page, and returns
     /// an empty page at the end.
-    pub(crate) async fn after_last<T: Serialize + JsonSchema>(
+    pub(crate) async fn print_all_by_cursor<T: Serialize + JsonSchema>(
         mut self,
         fetch: impl AsyncFn(Option<T>) -> Result<Vec<T>, Failure>,
         row: impl Fn(&T) -> Vec<String>,
@@ -119,7 +119,7 @@ impl Listing {
 
     /// Prints all pages of a list that is ordered by id. `fetch` returns the page that starts at
     /// the given id.
-    pub(crate) async fn by_id<T: Serialize + JsonSchema, Id: TryFrom<u64>>(
+    pub(crate) async fn print_all_by_id<T: Serialize + JsonSchema, Id: TryFrom<u64>>(
         mut self,
         fetch: impl AsyncFn(Id) -> Result<Vec<T>, Failure>,
         id: impl Fn(&T) -> u64,
@@ -142,7 +142,7 @@ impl Listing {
 
     /// Finishes the listing, printing whatever must follow the last page.
     pub(crate) fn end(mut self) -> Result<(), Failure> {
-        text(&self.end_text())
+        print_raw(&self.end_text())
     }
 
     fn page_text<T: Serialize>(
@@ -155,7 +155,7 @@ impl Listing {
             return Ok(String::new());
         }
 
-        let first = !std::mem::replace(&mut self.any, true);
+        let first = !std::mem::replace(&mut self.has_items, true);
         Ok(match self.format {
             Format::Table => self.rows_text(items.iter().map(row)),
             Format::Json => {
@@ -197,16 +197,16 @@ impl Listing {
                 .map(usize::from)
                 .collect(),
         );
-        lines_of(&table) + "\n"
+        render_trimmed(&table) + "\n"
     }
 
     fn end_text(&mut self) -> String {
         match self.format {
-            Format::Table if self.any => String::new(),
+            Format::Table if self.has_items => String::new(),
             Format::Jsonl => String::new(),
             Format::Table => self.rows_text(std::iter::empty()),
-            Format::Json if self.any => "\n]\n".into(),
-            Format::Json | Format::Yaml if !self.any => "[]\n".into(),
+            Format::Json if self.has_items => "\n]\n".into(),
+            Format::Json | Format::Yaml if !self.has_items => "[]\n".into(),
             Format::Json | Format::Yaml => String::new(),
         }
     }
@@ -215,9 +215,10 @@ impl Listing {
 /// Replaces control characters, including the bidirectional ones that reorder text, so that
 /// untrusted text cannot control the terminal.
 pub(crate) fn printable(text: &str) -> String {
-    let reorders = |letter| matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let is_bidi_control =
+        |letter| matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     text.replace(
-        |letter: char| letter.is_control() || reorders(letter),
+        |letter: char| letter.is_control() || is_bidi_control(letter),
         "\u{fffd}",
     )
 }
@@ -267,7 +268,7 @@ mod tests {
         item.iter().map(ToString::to_string).collect()
     }
 
-    fn in_pages(format: Format, pages: &[&[[&str; 2]]]) -> String {
+    fn render_pages(format: Format, pages: &[&[[&str; 2]]]) -> String {
         let mut listing = Listing::new(format, &["one", "two"]);
         let pages: String = pages
             .iter()
@@ -286,8 +287,8 @@ mod tests {
 
         let formats = [Format::Table, Format::Json, Format::Jsonl, Format::Yaml];
         for (format, whole) in formats.into_iter().zip([columns, json, lines, yaml]) {
-            assert_eq!(in_pages(format, &[&all]), whole);
-            assert_eq!(in_pages(format, &[&all[..2], &[], &all[2..]]), whole);
+            assert_eq!(render_pages(format, &[&all]), whole);
+            assert_eq!(render_pages(format, &[&all[..2], &[], &all[2..]]), whole);
         }
 
         let header = table(&["one", "two"], []) + "\n";
@@ -296,7 +297,7 @@ mod tests {
             (Format::Json, "[]\n"),
             (Format::Yaml, "[]\n"),
         ] {
-            assert_eq!(in_pages(format, &[]), empty);
+            assert_eq!(render_pages(format, &[]), empty);
         }
     }
 }

@@ -10,12 +10,12 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use wmall_client::Progress;
 
 /// Interval between progress lines when stderr is not a terminal.
-const LINE_EVERY: Duration = Duration::from_secs(30);
+const LINE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A progress display. Its bar is hidden when stderr is not a terminal.
-pub(crate) struct Shown(Arc<Display>);
+pub(crate) struct ProgressDisplay(Arc<ProgressState>);
 
-struct Display {
+struct ProgressState {
     bar: ProgressBar,
     in_bytes: bool,
     quiet: bool,
@@ -23,10 +23,10 @@ struct Display {
     last_line: Option<Mutex<Instant>>,
 }
 
-impl Shown {
+impl ProgressDisplay {
     /// Creates a progress display for `total` units, or for an unknown total if it is 0. With `in_bytes`, the
     /// units are formatted as bytes.
-    pub(crate) fn new(what: &'static str, total: u64, in_bytes: bool, quiet: bool) -> Self {
+    pub(crate) fn new(label: &'static str, total: u64, in_bytes: bool, quiet: bool) -> Self {
         let is_terminal = std::io::stderr().is_terminal();
         let target = if quiet || !is_terminal {
             ProgressDrawTarget::hidden()
@@ -36,15 +36,15 @@ impl Shown {
         let bar = ProgressBar::with_draw_target(None, target);
         let last_line = (!quiet && !is_terminal).then(|| Mutex::new(Instant::now()));
 
-        let shown = Self(Arc::new(Display {
+        let progress = Self(Arc::new(ProgressState {
             bar,
             in_bytes,
             quiet,
             last_line,
         }));
-        shown.set_total(total);
-        shown.set_message(what.into());
-        shown
+        progress.set_total(total);
+        progress.set_message(label.into());
+        progress
     }
 
     pub(crate) fn is_quiet(&self) -> bool {
@@ -96,10 +96,10 @@ impl Shown {
     }
 }
 
-impl Display {
+impl ProgressState {
     fn print_line_if_due(&self) {
         if let Some(Ok(mut last)) = self.last_line.as_ref().map(Mutex::lock)
-            && last.elapsed() >= LINE_EVERY
+            && last.elapsed() >= LINE_INTERVAL
         {
             *last = Instant::now();
             eprintln!(
@@ -112,7 +112,7 @@ impl Display {
     }
 }
 
-impl Drop for Shown {
+impl Drop for ProgressDisplay {
     fn drop(&mut self) {
         self.clear();
     }

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use wmall_proto::NodeName;
 use wmall_proto::pg::PgKey;
 
-/// Initial backoff of a placement group. Doubles up to `LONGEST`.
-const FIRST: Duration = Duration::from_secs(2);
-const LONGEST: Duration = Duration::from_secs(60);
+/// Initial backoff of a placement group. Doubles up to `LONGEST_PAUSE`.
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// Maximum number of placement groups in backoff. Each `ListMissing` request carries all of them.
 const MAX_PAUSED_GROUPS: usize = 4000;
 
@@ -33,14 +33,15 @@ impl Backoff {
     /// caller should then pause.
     pub(crate) fn add(&mut self, group: PgKey, now: Instant) -> bool {
         // Forget groups whose backoff expired long ago: they no longer need backfill.
-        self.pauses.retain(|_, pause| now < pause.until + LONGEST);
+        self.pauses
+            .retain(|_, pause| now < pause.until + LONGEST_PAUSE);
 
         let before = self.pauses.get(&group).map(|pause| pause.length);
         if before.is_none() && self.pauses.len() >= MAX_PAUSED_GROUPS {
             return false;
         }
 
-        let length = before.map_or(FIRST, |length| (length * 2).min(LONGEST));
+        let length = before.map_or(FIRST_PAUSE, |length| (length * 2).min(LONGEST_PAUSE));
         self.pauses.insert(
             group,
             Pause {
@@ -57,7 +58,7 @@ impl Backoff {
     }
 
     /// Returns the placement groups that are in backoff at `now`.
-    pub(crate) fn now(&self, now: Instant) -> Vec<PgKey> {
+    pub(crate) fn paused_at(&self, now: Instant) -> Vec<PgKey> {
         self.pauses
             .iter()
             .filter(|(_, pause)| now < pause.until)
@@ -84,47 +85,49 @@ mod tests {
 
     #[test]
     fn backoff_doubles_and_resets_on_success_or_liveness_change() {
-        let mut left_out = Backoff::default();
+        let mut backoff = Backoff::default();
         let start = Instant::now();
         let mut at = start;
         let mut lengths = Vec::new();
 
         for _ in 0..8 {
-            assert!(left_out.add(GROUP, at));
+            assert!(backoff.add(GROUP, at));
             let begun = at;
-            while left_out.now(at) == [GROUP] {
+            while backoff.paused_at(at) == [GROUP] {
                 at += Duration::from_secs(1);
             }
             lengths.push((at - begun).as_secs());
         }
         assert_eq!(lengths, [2, 4, 8, 16, 32, 60, 60, 60]);
 
-        left_out.remove(&GROUP);
-        assert!(left_out.add(GROUP, at) && left_out.now(at + Duration::from_secs(2)).is_empty());
+        backoff.remove(&GROUP);
+        assert!(
+            backoff.add(GROUP, at) && backoff.paused_at(at + Duration::from_secs(2)).is_empty()
+        );
 
-        assert!(left_out.add(GROUP, at) && left_out.add(GROUP, at));
-        assert_eq!(left_out.now(at + Duration::from_secs(7)), [GROUP]);
+        assert!(backoff.add(GROUP, at) && backoff.add(GROUP, at));
+        assert_eq!(backoff.paused_at(at + Duration::from_secs(7)), [GROUP]);
 
-        left_out.set_unresponsive(&Arc::new(HashSet::from(["data-3".parse().unwrap()])));
-        assert!(left_out.now(at).is_empty());
+        backoff.set_unresponsive(&Arc::new(HashSet::from(["data-3".parse().unwrap()])));
+        assert!(backoff.paused_at(at).is_empty());
     }
 
     #[test]
     fn backoff_table_is_bounded_and_evicts_expired_groups() {
-        let mut left_out = Backoff::default();
+        let mut backoff = Backoff::default();
         let start = Instant::now();
         for n in 0..MAX_PAUSED_GROUPS as u32 {
-            assert!(left_out.add((PoolId(1), PgId(n)), start));
+            assert!(backoff.add((PoolId(1), PgId(n)), start));
         }
 
-        assert!(!left_out.add((PoolId(2), PgId(0)), start));
+        assert!(!backoff.add((PoolId(2), PgId(0)), start));
         assert!(
-            left_out.add((PoolId(1), PgId(0)), start),
+            backoff.add((PoolId(1), PgId(0)), start),
             "it is one of them"
         );
 
-        let later = start + FIRST + LONGEST;
-        assert!(left_out.add((PoolId(2), PgId(0)), later));
-        assert_eq!(left_out.now(later), [(PoolId(2), PgId(0))]);
+        let later = start + FIRST_PAUSE + LONGEST_PAUSE;
+        assert!(backoff.add((PoolId(2), PgId(0)), later));
+        assert_eq!(backoff.paused_at(later), [(PoolId(2), PgId(0))]);
     }
 }

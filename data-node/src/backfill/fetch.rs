@@ -23,12 +23,12 @@ use crate::disk::{DiskStore, PieceHeader};
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// Placeholder upload id for backfilled pieces. Only committed chunks are backfilled, so the commit alone
 /// retains them.
-const BACKFILL: UploadId = UploadId([0; 16]);
+const BACKFILL_UPLOAD: UploadId = UploadId([0; 16]);
 
 /// The shards of a chunk, by slot.
 type Shards = Vec<Option<Vec<u8>>>;
 /// A shard, its CRC and its digest.
-type Rebuilt = Result<(Bytes, u32, PieceDigest), RpcError>;
+type RebuildResult = Result<(Bytes, u32, PieceDigest), RpcError>;
 
 impl Backfiller {
     /// Obtains one piece and returns its receipt, with true if the piece was newly written.
@@ -47,7 +47,7 @@ impl Backfiller {
             pool: piece.pool,
             chunk: piece.chunk,
             slot: piece.slot,
-            upload: BACKFILL,
+            upload: BACKFILL_UPLOAD,
             row_version: piece.row_version,
             shard: digest.map(|digest| Shard {
                 digest,
@@ -56,7 +56,7 @@ impl Backfiller {
         };
 
         if digest != Some(UNKNOWN_DIGEST)
-            && let Some(receipt) = vouched(disk, header(digest)).await?
+            && let Some(receipt) = receipt_if_stored(disk, header(digest)).await?
         {
             // Verifying the local piece was disk work too, so throttle.
             self.throttle(begun).await;
@@ -77,7 +77,7 @@ impl Backfiller {
         let header = header(digest);
         let begun = Instant::now();
         // The expected digest may only be known now, so check the local piece again.
-        if let Some(receipt) = vouched(disk, header).await? {
+        if let Some(receipt) = receipt_if_stored(disk, header).await? {
             self.throttle(begun).await;
             return Ok((receipt, false));
         }
@@ -95,7 +95,7 @@ impl Backfiller {
     async fn throttle(&self, begun: Instant) {
         let _frame = Frame::enter("throttling");
         let now = Instant::now();
-        tokio::time::sleep(self.load.rest(now - begun, now)).await;
+        tokio::time::sleep(self.load.throttle_pause(now - begun, now)).await;
     }
 
     /// Reads a piece from another disk and verifies it against its digest, if known. While this node has
@@ -104,7 +104,8 @@ impl Backfiller {
         &self,
         target: &Target,
         piece: &MissingPiece,
-        (disk, slot): (DiskId, Option<u8>),
+        disk: DiskId,
+        slot: Option<u8>,
         length: u32,
     ) -> Result<(Vec<Bytes>, u32), RpcError> {
         let &MissingPiece { pool, chunk, .. } = piece;
@@ -121,7 +122,7 @@ impl Backfiller {
 
         while at < length {
             let begun = Instant::now();
-            let step = self.load.step(begun, round_trip).min(length - at);
+            let step = self.load.read_size(begun, round_trip).min(length - at);
             let read = ReadRequest {
                 pool,
                 chunk,
@@ -144,7 +145,7 @@ impl Backfiller {
                 };
                 collect(&mut reply.body, step as usize, take).await
             };
-            let late = |_| {
+            let timeout_error = |_| {
                 RpcError::new(
                     ErrorCode::Timeout,
                     format!("timed out reading a piece from {}", target.node),
@@ -154,7 +155,7 @@ impl Backfiller {
             parts.extend(
                 progress::timeout(FETCH_TIMEOUT, reading)
                     .await
-                    .map_err(late)??,
+                    .map_err(timeout_error)??,
             );
 
             at += step;
@@ -174,7 +175,10 @@ impl Backfiller {
 
     /// Returns the disks on responsive nodes that may hold a piece of the chunk, with their slots,
     /// nearest first. At equal distance, the previous disks of the piece's own slot come first.
-    async fn others(&self, piece: &MissingPiece) -> Result<Vec<(u8, DiskId, Target)>, RpcError> {
+    async fn piece_sources(
+        &self,
+        piece: &MissingPiece,
+    ) -> Result<Vec<(u8, DiskId, Target)>, RpcError> {
         let known = self.map.get();
         let row = known.row(piece.pool, &piece.chunk, piece.row_version)?;
 
@@ -196,22 +200,22 @@ impl Backfiller {
 
     /// Reads a replica from the first slot that has an intact one. Returns its bytes and their CRC.
     async fn copy(&self, piece: &MissingPiece) -> Result<(Vec<Bytes>, u32), RpcError> {
-        let mut last = RpcError::new(
+        let mut last_error = RpcError::new(
             ErrorCode::Unavailable,
             "no other disk is available to copy the piece from",
         );
-        for (_, disk, target) in self.others(piece).await? {
-            match self.read(&target, piece, (disk, None), piece.length).await {
+        for (_, disk, target) in self.piece_sources(piece).await? {
+            match self.read(&target, piece, disk, None, piece.length).await {
                 Ok(copy) => return Ok(copy),
-                Err(error) => last = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(last)
+        Err(last_error)
     }
 
     /// Reconstructs a shard from as many other shards as the scheme needs, verifying each against its digest.
     /// Returns the shard, its CRC and its digest.
-    async fn rebuild(&self, piece: &MissingPiece) -> Rebuilt {
+    async fn rebuild(&self, piece: &MissingPiece) -> RebuildResult {
         let known = self.map.get();
         let unknown = || RpcError::not_found(format!("pool number {}", piece.pool.0));
         let scheme = known
@@ -224,21 +228,21 @@ impl Backfiller {
 
         // Prefer shards with known digests. If a shard with an unknown digest is used, the result
         // is verified against the chunk id.
-        let known = |slot: u8| {
+        let has_known_digest = |slot: u8| {
             piece
                 .digests
                 .get(usize::from(slot))
                 .is_some_and(|d| *d != UNKNOWN_DIGEST)
         };
-        let mut others = self.others(piece).await?;
-        others.sort_by_key(|(slot, ..)| (*slot != piece.slot, !known(*slot)));
+        let mut others = self.piece_sources(piece).await?;
+        others.sort_by_key(|(slot, ..)| (*slot != piece.slot, !has_known_digest(*slot)));
         let mut waiting = others.into_iter().peekable();
         let mut shards: Shards = vec![None; scheme.width()];
 
         // The slot's previous disk may still hold this shard, which saves reconstructing it.
         while let Some((slot, disk, target)) = waiting.next_if(|(slot, ..)| *slot == piece.slot) {
             let length = scheme.piece_length(piece.length);
-            let own = self.read(&target, piece, (disk, Some(slot)), length).await;
+            let own = self.read(&target, piece, disk, Some(slot), length).await;
             let wanted = piece.digests[usize::from(slot)];
             match own {
                 Ok((parts, crc)) if wanted != UNKNOWN_DIGEST => {
@@ -256,14 +260,14 @@ impl Backfiller {
         }
 
         let mut running = JoinSet::new();
-        let mut had = shards.iter().flatten().count();
-        let mut last = RpcError::new(
+        let mut shard_count = shards.iter().flatten().count();
+        let mut last_error = RpcError::new(
             ErrorCode::Unavailable,
             "too few shards are available to reconstruct the piece",
         );
 
-        while had < scheme.needed() {
-            while had + running.len() < scheme.needed()
+        while shard_count < scheme.needed() {
+            while shard_count + running.len() < scheme.needed()
                 && let Some((slot, disk, target)) = waiting.next()
             {
                 let filler = self.clone();
@@ -272,9 +276,7 @@ impl Backfiller {
                 running.spawn_boxed(progress::inherit(async move {
                     (
                         slot,
-                        filler
-                            .read(&target, &piece, (disk, Some(slot)), length)
-                            .await,
+                        filler.read(&target, &piece, disk, Some(slot), length).await,
                     )
                 }));
             }
@@ -282,20 +284,20 @@ impl Backfiller {
             match running.join_next().await {
                 Some(Ok((slot, Ok((parts, _))))) => {
                     let place = &mut shards[usize::from(slot)];
-                    had += usize::from(place.is_none());
+                    shard_count += usize::from(place.is_none());
                     *place = Some(parts.concat());
                 }
-                Some(Ok((_, Err(error)))) => last = error,
-                Some(Err(error)) => last = RpcError::internal(error),
-                None => return Err(last),
+                Some(Ok((_, Err(error)))) => last_error = error,
+                Some(Err(error)) => last_error = RpcError::internal(error),
+                None => return Err(last_error),
             }
         }
 
-        match self.compute(scheme, piece, shards, make).await {
+        match self.compute(scheme, piece, shards, reconstruct_shard).await {
             // One input is wrong although it matches its committed digest.
             Err(error) if error.code == ErrorCode::Corrupt => {
                 let all = self.read_all_shards(scheme, piece).await?;
-                self.compute(scheme, piece, all, make_despite_wrong_shard)
+                self.compute(scheme, piece, all, reconstruct_despite_wrong_shard)
                     .await
             }
             made => made,
@@ -309,11 +311,12 @@ impl Backfiller {
         piece: &MissingPiece,
     ) -> Result<Shards, RpcError> {
         let mut shards = vec![None; scheme.width()];
-        for (slot, disk, target) in self.others(piece).await? {
+        for (slot, disk, target) in self.piece_sources(piece).await? {
             let reading = self.read(
                 &target,
                 piece,
-                (disk, Some(slot)),
+                disk,
+                Some(slot),
                 scheme.piece_length(piece.length),
             );
             if let Ok((parts, _)) = reading.await {
@@ -329,8 +332,8 @@ impl Backfiller {
         scheme: Scheme,
         piece: &MissingPiece,
         shards: Shards,
-        method: fn(Scheme, &MissingPiece, Shards) -> Rebuilt,
-    ) -> Rebuilt {
+        method: fn(Scheme, &MissingPiece, Shards) -> RebuildResult,
+    ) -> RebuildResult {
         let piece = piece.clone();
         let begun = Instant::now();
         let made = wmall_tasks::blocking(move || method(scheme, &piece, shards)).await;
@@ -342,27 +345,32 @@ impl Backfiller {
 
 /// Computes the missing shard although an input is wrong. If the shards still yield a chunk that
 /// matches its id, they are all re-encoded from that chunk first.
-fn make_despite_wrong_shard(scheme: Scheme, piece: &MissingPiece, mut shards: Shards) -> Rebuilt {
+fn reconstruct_despite_wrong_shard(
+    scheme: Scheme,
+    piece: &MissingPiece,
+    mut shards: Shards,
+) -> RebuildResult {
     let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
     if let Some(chunk) = stripe.join_verified(&shards, piece.chunk, piece.length) {
         let right = stripe.cut(&chunk).map_err(RpcError::internal)?;
         shards = right.iter().map(|shard| Some(shard.to_vec())).collect();
     }
 
-    make(scheme, piece, shards)
+    reconstruct_shard(scheme, piece, shards)
 }
 
 /// Computes the missing shard from `shards` and verifies it. If the digest of the missing shard or
 /// of an input is unknown, verifies the whole chunk against its id.
-fn make(scheme: Scheme, piece: &MissingPiece, shards: Shards) -> Rebuilt {
+fn reconstruct_shard(scheme: Scheme, piece: &MissingPiece, shards: Shards) -> RebuildResult {
     let wanted = piece.digests[usize::from(piece.slot)];
-    let used = |(slot, shard): (usize, &Option<Vec<u8>>)| {
+    let is_unverified = |(slot, shard): (usize, &Option<Vec<u8>>)| {
         shard.is_some() && piece.digests.get(slot) == Some(&UNKNOWN_DIGEST)
     };
-    let guessed = wanted == UNKNOWN_DIGEST || shards.iter().enumerate().any(used);
+    let has_unknown_digest =
+        wanted == UNKNOWN_DIGEST || shards.iter().enumerate().any(is_unverified);
 
     let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
-    let whole = if guessed {
+    let whole = if has_unknown_digest {
         Some(
             stripe
                 .join(shards.clone(), piece.length)
@@ -377,14 +385,14 @@ fn make(scheme: Scheme, piece: &MissingPiece, shards: Shards) -> Rebuilt {
         .map_err(RpcError::internal)?;
     let digest = *blake3::hash(&shard).as_bytes();
 
-    let right = match whole {
+    let is_valid = match whole {
         Some(parts) => {
             ChunkId::of(&parts.concat()) == piece.chunk
                 && (wanted == UNKNOWN_DIGEST || digest == wanted)
         }
         None => digest == wanted,
     };
-    if !right {
+    if !is_valid {
         let reason = format!(
             "the shard reconstructed for chunk {} does not match what was committed",
             piece.chunk
@@ -397,12 +405,12 @@ fn make(scheme: Scheme, piece: &MissingPiece, shards: Shards) -> Rebuilt {
 }
 
 /// Returns a receipt if the disk already holds an intact piece that matches `header`.
-async fn vouched(
+async fn receipt_if_stored(
     disk: &Arc<DiskStore>,
     header: PieceHeader,
 ) -> Result<Option<SignedReceipt>, RpcError> {
     let store = disk.clone();
-    wmall_tasks::blocking(move || store.vouch(header))
+    wmall_tasks::blocking(move || store.receipt_if_intact(header))
         .await
         .map_err(RpcError::internal)?
 }

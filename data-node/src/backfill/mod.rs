@@ -1,7 +1,7 @@
 //! Backfill: fetches the pieces that this node's disks should hold but lack. These are the pieces named by
 //! repair tickets, and the chunks of placement groups in which the disk's slot is dirty.
 //!
-//! Each disk has one task, which runs at most [`PARALLEL`] fetches concurrently; `backfill/limiter.rs` limits
+//! Each disk has one task, which runs at most [`DISK_PERMITS`] fetches concurrently; `backfill/limiter.rs` limits
 //! the node's total. While clients are active, the node runs one fetch at a time, in small reads
 //! (`foreground.rs`). Each piece is hashed before it is written. Only a receipt closes a ticket; finishing a
 //! job does not.
@@ -31,14 +31,14 @@ use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Members};
 
 use self::backoff::Backoff;
-use self::limiter::{FetchLimiter, places};
+use self::limiter::{FetchLimiter, permits_for};
 use crate::disk::DiskStore;
-use crate::foreground::{ForegroundLoad, RECENT};
+use crate::foreground::{CLIENT_ACTIVE_WINDOW, ForegroundLoad};
 use crate::metrics::BackfillMetrics;
 use crate::topology_cache::TopologyCache;
 
 /// Maximum number of fetch permits that one disk may use concurrently. A large chunk takes several.
-const PARALLEL: usize = 4;
+const DISK_PERMITS: usize = 4;
 /// Maximum number of failed fetches in a placement group that are turned into repair tickets. More failures
 /// than this suggest that peers are temporarily unreachable.
 const MAX_TICKETED_FAILURES: usize = 8;
@@ -54,12 +54,12 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 /// Result of backfilling a batch of placement groups.
 #[derive(Default)]
-struct Filled {
+struct BatchOutcome {
     groups: Vec<PgKey>,
     /// Groups in which at least one fetch failed.
     missed: BTreeSet<PgKey>,
     /// Groups in which at least one new piece was fetched.
-    got: BTreeSet<PgKey>,
+    progressed: BTreeSet<PgKey>,
 }
 
 /// Background service that fetches missing pieces for all disks of the node.
@@ -76,7 +76,7 @@ pub(crate) struct Backfiller {
 
 /// The pieces of one placement group that could not be fetched.
 #[derive(Default)]
-struct Failed {
+struct FailedFetches {
     pieces: Vec<MissingPiece>,
     /// True if a fetch failed because the group's replica set had changed. The piece may belong on another
     /// disk now.
@@ -113,7 +113,7 @@ impl Backfiller {
                 .is_some_and(|id| work.borrow_and_update().contains(&id));
             let pass = async {
                 if is_due {
-                    self.fill(&disk, &mut backoff).await
+                    self.backfill_pass(&disk, &mut backoff).await
                 } else {
                     Ok(())
                 }
@@ -139,26 +139,30 @@ impl Backfiller {
     }
 
     /// Runs one pass over a disk's missing pieces, most urgent placement groups first.
-    async fn fill(&self, disk: &Arc<DiskStore>, backoff: &mut Backoff) -> Result<(), RpcError> {
+    async fn backfill_pass(
+        &self,
+        disk: &Arc<DiskStore>,
+        backoff: &mut Backoff,
+    ) -> Result<(), RpcError> {
         let _frame = Frame::enter("filling a disk");
         let Some(id) = disk.id() else { return Ok(()) };
         let mut seen = BTreeSet::new();
 
         loop {
             backoff.set_unresponsive(&self.map.get().suspects);
-            let Filled {
+            let BatchOutcome {
                 groups,
                 missed,
-                got,
+                progressed: got,
             } = self
-                .backfill_batch(disk, id, backoff.now(Instant::now()))
+                .backfill_batch(disk, id, backoff.paused_at(Instant::now()))
                 .await?;
             if groups.is_empty() {
                 return Ok(());
             }
 
             let now = Instant::now();
-            let mut crowded = false;
+            let mut is_backoff_full = false;
             for group in groups {
                 let is_new = seen.insert(group);
                 if got.contains(&group) || !missed.contains(&group) {
@@ -168,11 +172,11 @@ impl Backfiller {
                 // Backs off from groups with unfetchable pieces, and from groups listed again in the same
                 // pass although they were fetched.
                 if missed.contains(&group) || !is_new {
-                    crowded |= !backoff.add(group, now);
+                    is_backoff_full |= !backoff.add(group, now);
                 }
             }
 
-            if crowded {
+            if is_backoff_full {
                 tracing::warn!(
                     name: "more_groups_have_pieces_that_can_t_be_had_than_are_left_out_at_once",
                     disk = %disk.name,
@@ -191,11 +195,11 @@ impl Backfiller {
         disk: &Arc<DiskStore>,
         id: DiskId,
         exclude: Vec<PgKey>,
-    ) -> Result<Filled, RpcError> {
-        let mut filled = Filled::default();
+    ) -> Result<BatchOutcome, RpcError> {
+        let mut filled = BatchOutcome::default();
         let mut after = None;
         // Groups with failed fetches keep their dirty marks, without holding up the other groups.
-        let mut failed: BTreeMap<PgKey, Failed> = BTreeMap::new();
+        let mut failed: BTreeMap<PgKey, FailedFetches> = BTreeMap::new();
         // The epoch and log index of the first page, and the dirty groups that are not completely
         // listed yet.
         let mut open: Option<((u64, u64), Vec<PgKey>)> = None;
@@ -237,8 +241,8 @@ impl Backfiller {
                 }
 
                 tracing::info!(disk = %disk.name, pieces = pieces.len(), "filling");
-                let (got, missed) = self.fetch_page(disk, id, (pieces, as_of)).await?;
-                filled.got.extend(got);
+                let (got, missed) = self.fetch_page(disk, id, pieces, as_of).await?;
+                filled.progressed.extend(got);
                 for (piece, moved) in missed {
                     let unknown =
                         || RpcError::internal("the list of missing pieces names an unknown pool");
@@ -257,7 +261,7 @@ impl Backfiller {
             self.ticket_unavailable(id, &done, &mut failed).await?;
             done.retain(|group| !failed.contains_key(group));
             if !done.is_empty() {
-                self.close(id, Vec::new(), done, *begun).await?;
+                self.close_tickets(id, Vec::new(), done, *begun).await?;
             }
 
             if after.is_none() {
@@ -274,7 +278,8 @@ impl Backfiller {
         &self,
         disk: &Arc<DiskStore>,
         id: DiskId,
-        (pieces, as_of): (Vec<MissingPiece>, (u64, u64)),
+        pieces: Vec<MissingPiece>,
+        as_of: (u64, u64),
     ) -> Result<(BTreeSet<PgKey>, Vec<(MissingPiece, bool)>), RpcError> {
         let (fetched, missed) = self.fetch_all(disk, pieces).await?;
 
@@ -298,13 +303,13 @@ impl Backfiller {
         let committed: Vec<FeedItem> = receipts
             .iter()
             .filter(ours)
-            .map(|r| committed(r, id))
+            .map(|r| commit_feed_item(r, id))
             .collect();
 
         // Only committed chunks are listed as missing, so mark the pieces live. Do so before closing the
         // tickets, or a range comparison in between would report them missing.
-        disk.follow(committed, None);
-        self.close(id, receipts, Vec::new(), as_of).await?;
+        disk.apply_feed(committed, None);
+        self.close_tickets(id, receipts, Vec::new(), as_of).await?;
         Ok((got, missed))
     }
 
@@ -317,12 +322,13 @@ impl Backfiller {
         &self,
         disk: DiskId,
         done: &[PgKey],
-        failed: &mut BTreeMap<PgKey, Failed>,
+        failed: &mut BTreeMap<PgKey, FailedFetches>,
     ) -> Result<(), RpcError> {
         for group in done {
-            let few =
-                |failed: &&Failed| failed.pieces.len() <= MAX_TICKETED_FAILURES && !failed.moved;
-            let Some(Failed { pieces, .. }) = failed.get(group).filter(few) else {
+            let few = |failed: &&FailedFetches| {
+                failed.pieces.len() <= MAX_TICKETED_FAILURES && !failed.moved
+            };
+            let Some(FailedFetches { pieces, .. }) = failed.get(group).filter(few) else {
                 continue;
             };
 
@@ -379,7 +385,7 @@ impl Backfiller {
     }
 
     /// Creates the tracing span for fetching a piece.
-    fn task(&self, disk: &DiskStore, piece: &MissingPiece) -> Span {
+    fn fetch_span(&self, disk: &DiskStore, piece: &MissingPiece) -> Span {
         let group = self
             .group_of(piece.pool, &piece.chunk)
             .map(|(pool, pg)| format!("{}/{}", pool.0, pg.0));
@@ -400,7 +406,7 @@ impl Backfiller {
 
     /// Closes the repair tickets that `receipts` cover, and clears the dirty marks of the groups in
     /// `clean`.
-    async fn close(
+    async fn close_tickets(
         &self,
         disk: DiskId,
         receipts: Vec<SignedReceipt>,
@@ -428,22 +434,23 @@ impl Backfiller {
         let mut missed = Vec::new();
         // Large chunks count as several fetches, so that one hung disk cannot hold all of the node's permits.
         let mut running = JoinSet::new();
-        let mut under_way = 0;
+        let mut permits_in_use = 0;
         let mut waiting = pieces.into_iter().peekable();
 
         loop {
-            while running.len() < self.load.fetches(PARALLEL, Instant::now())
-                && let Some(piece) = waiting
-                    .next_if(|next| under_way == 0 || under_way + places(next.length) <= PARALLEL)
+            while running.len() < self.load.max_fetches(DISK_PERMITS, Instant::now())
+                && let Some(piece) = waiting.next_if(|next| {
+                    permits_in_use == 0 || permits_in_use + permits_for(next.length) <= DISK_PERMITS
+                })
             {
-                let places = places(piece.length);
-                under_way += places;
+                let permits = permits_for(piece.length);
+                permits_in_use += permits;
 
                 let backfiller = self.clone();
                 let disk = disk.clone();
                 running.spawn_boxed(async move {
-                    let Some(turn) = backfiller.limiter.next(&backfiller.load, places).await else {
-                        return (places, Err((piece, false)));
+                    let Some(permit) = backfiller.limiter.acquire(&backfiller.load, permits).await else {
+                        return (permits, Err((piece, false)));
                     };
 
                     let fetching = async {
@@ -453,20 +460,20 @@ impl Backfiller {
                         )
                     };
 
-                    let task = backfiller.task(&disk, &piece);
-                    let fetched = turn.spend(fetching.instrument(task)).await;
+                    let task = backfiller.fetch_span(&disk, &piece);
+                    let fetched = permit.run(fetching.instrument(task)).await;
                     if fetched.is_ok() {
                         backfiller.load.record_fetched(Instant::now());
                     }
                     let fetched = fetched.map_err(|error| (piece, error.code == ErrorCode::StaleRow));
-                    (places, fetched)
+                    (permits, fetched)
                 });
             }
 
             // While clients are active only one fetch runs. Wake up periodically, so that more can start once
             // they go idle, even if that fetch hangs.
-            let ended = if waiting.peek().is_some() && running.len() < PARALLEL {
-                match tokio::time::timeout(RECENT, running.join_next()).await {
+            let ended = if waiting.peek().is_some() && running.len() < DISK_PERMITS {
+                match tokio::time::timeout(CLIENT_ACTIVE_WINDOW, running.join_next()).await {
                     Ok(ended) => ended,
                     Err(_) => continue,
                 }
@@ -476,7 +483,7 @@ impl Backfiller {
 
             match ended {
                 Some(Ok((places, fetched))) => {
-                    under_way -= places;
+                    permits_in_use -= places;
                     match fetched {
                         Ok(receipt) => receipts.push(receipt),
                         Err(piece) => missed.push(piece),
@@ -491,7 +498,7 @@ impl Backfiller {
 }
 
 /// Builds the feed item that marks the receipt's piece as live on disk `own`.
-fn committed(receipt: &SignedReceipt, own: DiskId) -> FeedItem {
+fn commit_feed_item(receipt: &SignedReceipt, own: DiskId) -> FeedItem {
     let chunk = PoolChunk {
         pool: receipt.receipt.pool,
         chunk: receipt.receipt.chunk,

@@ -10,10 +10,10 @@ use super::stats::DiskStats;
 /// The piece could be the last one left, and an unreadable sector may be readable on a later attempt. A
 /// rebuilt index knows of no commits until all its pieces have been reconciled with the metadata nodes, so
 /// until then every piece is kept.
-pub(super) fn must_stay(
+pub(super) fn must_keep(
     located: &PieceLocation,
     reader: &IndexReader,
     stats: &DiskStats,
 ) -> Result<bool, StoreError> {
-    Ok(located.state != PieceState::Staged || stats.walking() || reader.feed()?.is_none())
+    Ok(located.state != PieceState::Staged || stats.is_reconciling() || reader.feed()?.is_none())
 }

@@ -43,7 +43,7 @@ impl DiskError {
 }
 
 /// Builds the `Busy` error for a process that has run out of resources. The disk is not at fault.
-pub(crate) fn starved(error: &std::io::Error) -> RpcError {
+pub(crate) fn out_of_resources(error: &std::io::Error) -> RpcError {
     RpcError::new(
         ErrorCode::Busy,
         format!("the node has run out of file descriptors or memory: {error}"),

@@ -30,19 +30,19 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
-use super::piece::{Entry, PieceHeader};
+use super::piece::{JournalEntry, PieceHeader};
 pub(crate) use batch::IndexBatch;
 pub(crate) use entry::{IndexEntry, PieceLocation, PieceState};
 use layout::{
     COUNTS_KEY, FEED_KEY, FENCE_KEY, LOSS_KEY, PIECES, POSITION_KEY, SEGMENTS, STAGED, TRASH,
-    decode_held, decode_pair, encode_held, encode_pair, kind_key, parse_key, piece_key,
+    decode_entry, decode_pair, encode_entry, encode_pair, kind_key, parse_key, piece_key,
     segment_key,
 };
 pub(crate) use reader::IndexReader;
 
 /// Exact number and total size of the pieces on a disk, updated incrementally.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
+pub(crate) struct PieceCounts {
     pub(crate) pieces: u64,
     pub(crate) bytes: u64,
 }
@@ -50,14 +50,14 @@ pub(crate) struct Counts {
 /// Write handle of the index, owned by a single thread.
 pub(crate) struct Index {
     reader: IndexReader,
-    pub(crate) counts: Counts,
+    pub(crate) counts: PieceCounts,
     /// Live bytes per segment; an in-memory copy of the stored values.
     pub(crate) live_bytes: BTreeMap<u64, u64>,
     /// Segments whose live bytes have changed since the last batch.
     touched: BTreeSet<u64>,
     /// Retention timestamps from stamps that precede their piece in the journal, because compaction moved the
     /// piece. Only set during replay.
-    early: Option<HashMap<PoolChunk, (u64, Position)>>,
+    early_stamps: Option<HashMap<PoolChunk, (u64, Position)>>,
     /// Segment and offset of the last indexed record.
     pub(crate) end: (u64, u64),
     /// The upload fence: uploads that started before this time can never commit.
@@ -67,24 +67,24 @@ pub(crate) struct Index {
 impl Index {
     /// Opens the index. Also returns the journal position at which replay must resume; `None` means from the
     /// start.
-    pub(crate) fn open(folder: &Path) -> Result<(Self, Option<Position>), StoreError> {
+    pub(crate) fn open(directory: &Path) -> Result<(Self, Option<Position>), StoreError> {
         // Releases up to 0.2.0 keep a sled database in `db`, and create one after a downgrade. If
         // it exists, rebuild the index.
-        if !folder.join("db").exists()
-            && let Some(store) = LsmStore::open_trusted(folder)
+        if !directory.join("db").exists()
+            && let Some(store) = LsmStore::open_trusted(directory)
             && let Ok(opened) = Self::load(Arc::new(Buffered::new(store)))
         {
             return Ok(opened);
         }
 
-        Self::load(Arc::new(Buffered::new(LsmStore::create_anew(folder)?)))
+        Self::load(Arc::new(Buffered::new(LsmStore::create_anew(directory)?)))
     }
 
     pub(crate) fn load(store: Arc<dyn Store>) -> Result<(Self, Option<Position>), StoreError> {
         let pair = |key: &[u8]| Ok::<_, StoreError>(store.get(key)?.and_then(|b| decode_pair(&b)));
         let position = pair(POSITION_KEY)?.map(|(segment, offset)| Position { segment, offset });
         let counts = pair(COUNTS_KEY)?
-            .map(|(pieces, bytes)| Counts { pieces, bytes })
+            .map(|(pieces, bytes)| PieceCounts { pieces, bytes })
             .unwrap_or_default();
         let fenced_before_ms = pair(FENCE_KEY)?.map_or(0, |p| p.0);
 
@@ -107,7 +107,7 @@ impl Index {
                 counts,
                 live_bytes,
                 touched,
-                early,
+                early_stamps: early,
                 end,
                 fenced_before_ms,
             },
@@ -126,8 +126,8 @@ impl Index {
     }
 
     /// Ends replay mode once the whole journal has been replayed.
-    pub(crate) fn replayed(&mut self) {
-        self.early = None;
+    pub(crate) fn finish_replay(&mut self) {
+        self.early_stamps = None;
     }
 
     pub(crate) fn reader(&self) -> IndexReader {
@@ -139,7 +139,8 @@ impl Index {
         &self,
         batch: &IndexBatch,
         pool: PoolId,
-        (low, high): (ChunkId, ChunkId),
+        low: ChunkId,
+        high: ChunkId,
     ) -> impl Iterator<Item = PoolChunk> {
         let key = |chunk| piece_key(&PoolChunk { pool, chunk });
         batch
@@ -149,42 +150,42 @@ impl Index {
     }
 
     /// Returns a piece's entry in any state, including the changes pending in `batch`.
-    pub(crate) fn held(
+    pub(crate) fn entry(
         &self,
         batch: &IndexBatch,
         key: &PoolChunk,
     ) -> Result<Option<IndexEntry>, StoreError> {
         match batch.0.get(&piece_key(key)) {
-            Some(changed) => Ok(changed.as_deref().and_then(decode_held)),
-            None => self.reader.held(key),
+            Some(changed) => Ok(changed.as_deref().and_then(decode_entry)),
+            None => self.reader.entry(key),
         }
     }
 
     /// Indexes the journal record at `position`. Called after an append and during replay.
-    pub(crate) fn enter(
+    pub(crate) fn index_record(
         &mut self,
         batch: &mut IndexBatch,
-        entry: &Entry,
+        entry: &JournalEntry,
         position: Position,
         length: u32,
     ) -> Result<(), StoreError> {
         match entry {
-            Entry::Piece(header) => drop(self.insert(batch, header, position, length)?),
-            Entry::Stamp(header) => {
-                self.promise(batch, header, position)?;
+            JournalEntry::Piece(header) => drop(self.insert(batch, header, position, length)?),
+            JournalEntry::Stamp(header) => {
+                self.extend_retention(batch, header, position)?;
             }
-            Entry::Copy(header) => self.replay_copy(batch, header, position, length)?,
-            Entry::Tombstone(tombstone) => {
+            JournalEntry::Copy(header) => self.replay_copy(batch, header, position, length)?,
+            JournalEntry::Tombstone(tombstone) => {
                 self.apply_tombstone(batch, &tombstone.key, tombstone.up_to)?
             }
         }
 
-        self.reach(batch, position);
+        self.advance_to(batch, position);
         Ok(())
     }
 
     /// Records that the index covers the journal up to `position`.
-    fn reach(&mut self, batch: &mut IndexBatch, position: Position) {
+    fn advance_to(&mut self, batch: &mut IndexBatch, position: Position) {
         self.end = (position.segment, position.offset);
         batch.0.insert(
             POSITION_KEY.to_vec(),
@@ -194,7 +195,7 @@ impl Index {
 
     /// Indexes a newly appended piece. Returns false if a shard from a newer replica set version is already
     /// stored.
-    pub(crate) fn piece(
+    pub(crate) fn index_piece(
         &mut self,
         batch: &mut IndexBatch,
         header: &PieceHeader,
@@ -202,7 +203,7 @@ impl Index {
         length: u32,
     ) -> Result<bool, StoreError> {
         let entered = self.insert(batch, header, position, length)?;
-        self.reach(batch, position);
+        self.advance_to(batch, position);
         Ok(entered)
     }
 
@@ -216,14 +217,14 @@ impl Index {
         length: u32,
     ) -> Result<bool, StoreError> {
         let key = header.key();
-        let before = self.held(batch, &key)?;
-        let (state, mark) = match &before {
-            Some(old) if old.located.state != PieceState::Trash => {
-                if old.located.is_later_than(header) {
+        let before = self.entry(batch, &key)?;
+        let (state, retention_ms) = match &before {
+            Some(old) if old.location.state != PieceState::Trash => {
+                if old.location.is_later_than(header) {
                     return Ok(false);
                 }
-                self.discount(&old.located);
-                (old.located.state, old.held_until_ms)
+                self.subtract_from_counts(&old.location);
+                (old.location.state, old.held_until_ms)
             }
             // A piece discarded as corrupt may still have valid receipts, so keep its retention timestamp.
             Some(trash) => {
@@ -232,7 +233,7 @@ impl Index {
             }
             None => (
                 PieceState::Staged,
-                self.early
+                self.early_stamps
                     .as_mut()
                     .and_then(|e| e.remove(&key))
                     .map_or(0, |e| e.0),
@@ -249,13 +250,13 @@ impl Index {
             state,
         };
 
-        self.count(&located);
+        self.add_to_counts(&located);
         self.put(
             batch,
             &key,
             IndexEntry {
-                located,
-                held_until_ms: mark.max(header.upload.started_ms()),
+                location: located,
+                held_until_ms: retention_ms.max(header.upload.started_ms()),
             },
         );
         Ok(true)
@@ -263,27 +264,27 @@ impl Index {
 
     /// Raises a piece's retention timestamp to the start of the upload in `header`. Returns false if the
     /// piece is gone.
-    pub(crate) fn promise(
+    pub(crate) fn extend_retention(
         &mut self,
         batch: &mut IndexBatch,
         header: &PieceHeader,
         position: Position,
     ) -> Result<bool, StoreError> {
         let key = header.key();
-        let mark = header.upload.started_ms();
+        let retention_ms = header.upload.started_ms();
 
-        match self.held(batch, &key)? {
-            Some(mut held) if held.located.state != PieceState::Trash => {
-                if mark > held.held_until_ms {
-                    held.held_until_ms = mark;
+        match self.entry(batch, &key)? {
+            Some(mut held) if held.location.state != PieceState::Trash => {
+                if retention_ms > held.held_until_ms {
+                    held.held_until_ms = retention_ms;
                     self.put(batch, &key, held);
                 }
                 Ok(true)
             }
             _ => {
-                if let Some(early) = &mut self.early {
+                if let Some(early) = &mut self.early_stamps {
                     let (before, at) = early.entry(key).or_insert((0, position));
-                    *before = mark.max(*before);
+                    *before = retention_ms.max(*before);
                     *at = position.max(*at);
                 }
                 Ok(false)
@@ -292,15 +293,15 @@ impl Index {
     }
 
     /// Records that compaction copied a piece to `to`. Returns false if the piece was no longer at `from`.
-    pub(crate) fn moved(
+    pub(crate) fn record_move(
         &mut self,
         batch: &mut IndexBatch,
         key: &PoolChunk,
         from: Position,
         to: Position,
     ) -> Result<bool, StoreError> {
-        match self.held(batch, key)? {
-            Some(held) if held.located.position == from => {
+        match self.entry(batch, key)? {
+            Some(held) if held.location.position == from => {
                 self.relocate(batch, key, held, to)?;
                 Ok(true)
             }
@@ -315,14 +316,14 @@ impl Index {
         mut held: IndexEntry,
         to: Position,
     ) -> Result<(), StoreError> {
-        let trash = held.located.state == PieceState::Trash;
+        let trash = held.location.state == PieceState::Trash;
         if !trash {
-            self.discount(&held.located);
+            self.subtract_from_counts(&held.location);
         }
 
-        held.located.position = to;
+        held.location.position = to;
         if !trash {
-            self.count(&held.located);
+            self.add_to_counts(&held.location);
         }
 
         self.put(batch, key, held);
@@ -335,13 +336,13 @@ impl Index {
         batch: &mut IndexBatch,
         key: &PoolChunk,
     ) -> Result<bool, StoreError> {
-        let held = self.held(batch, key)?;
-        let Some(mut held) = held.filter(|h| h.located.state != PieceState::Trash) else {
+        let held = self.entry(batch, key)?;
+        let Some(mut held) = held.filter(|h| h.location.state != PieceState::Trash) else {
             return Ok(false);
         };
 
-        if held.located.state != PieceState::Live {
-            held.located.state = PieceState::Live;
+        if held.location.state != PieceState::Live {
+            held.location.state = PieceState::Live;
             self.put(batch, key, held);
         }
         Ok(true)
@@ -356,17 +357,17 @@ impl Index {
         batch: &mut IndexBatch,
         key: &PoolChunk,
     ) -> Result<Option<Position>, StoreError> {
-        let Some(mut held) = self.held(batch, key)? else {
+        let Some(mut held) = self.entry(batch, key)? else {
             return Ok(None);
         };
 
-        match held.located.state {
+        match held.location.state {
             PieceState::Trash => return Ok(None),
             _ if held.held_until_ms < self.fenced_before_ms => {
                 return self.discard(batch, key, held).map(Some);
             }
             PieceState::Staged => return Ok(None),
-            PieceState::Live => held.located.state = PieceState::Staged,
+            PieceState::Live => held.location.state = PieceState::Staged,
         }
 
         self.put(batch, key, held);
@@ -380,9 +381,9 @@ impl Index {
         key: &PoolChunk,
         mut held: IndexEntry,
     ) -> Result<Position, StoreError> {
-        self.discount(&held.located);
-        held.located.state = PieceState::Trash;
-        let position = held.located.position;
+        self.subtract_from_counts(&held.location);
+        held.location.state = PieceState::Trash;
+        let position = held.location.position;
         self.put(batch, key, held);
         Ok(position)
     }
@@ -396,21 +397,21 @@ impl Index {
         up_to: Position,
     ) -> Result<(), StoreError> {
         // Keep a stamp written after `up_to`: it belongs to a piece that was stored again.
-        if let Some(early) = &mut self.early
+        if let Some(early) = &mut self.early_stamps
             && early.get(key).is_some_and(|(_, at)| *at <= up_to)
         {
             early.remove(key);
         }
 
-        let Some(held) = self.held(batch, key)? else {
+        let Some(held) = self.entry(batch, key)? else {
             return Ok(());
         };
-        if held.located.position > up_to {
+        if held.location.position > up_to {
             return Ok(());
         }
 
-        if held.located.state != PieceState::Trash {
-            self.discount(&held.located);
+        if held.location.state != PieceState::Trash {
+            self.subtract_from_counts(&held.location);
         }
         for kind in [PIECES, STAGED, TRASH] {
             batch.0.insert(kind_key(kind, key), None);
@@ -453,7 +454,7 @@ impl Index {
             return Ok(());
         }
 
-        let Counts { pieces, bytes } = self.counts;
+        let PieceCounts { pieces, bytes } = self.counts;
         changes.insert(COUNTS_KEY.to_vec(), Some(encode_pair(pieces, bytes)));
         for segment in std::mem::take(&mut self.touched) {
             let live_bytes = self.live_bytes.get(&segment).map(|&n| encode_pair(n, 0));
@@ -464,7 +465,7 @@ impl Index {
     }
 
     fn put(&self, batch: &mut IndexBatch, key: &PoolChunk, held: IndexEntry) {
-        let state = held.located.state;
+        let state = held.location.state;
         batch.0.insert(
             kind_key(STAGED, key),
             (state == PieceState::Staged).then(Vec::new),
@@ -472,17 +473,17 @@ impl Index {
         if state == PieceState::Trash {
             batch.0.insert(kind_key(TRASH, key), Some(Vec::new()));
         }
-        batch.0.insert(piece_key(key), Some(encode_held(&held)));
+        batch.0.insert(piece_key(key), Some(encode_entry(&held)));
     }
 
-    fn count(&mut self, located: &PieceLocation) {
+    fn add_to_counts(&mut self, located: &PieceLocation) {
         self.counts.pieces += 1;
         self.counts.bytes += u64::from(located.length);
         *self.live_bytes.entry(located.position.segment).or_insert(0) += located.record_bytes();
         self.touched.insert(located.position.segment);
     }
 
-    fn discount(&mut self, located: &PieceLocation) {
+    fn subtract_from_counts(&mut self, located: &PieceLocation) {
         lower(&mut self.counts.pieces, 1);
         lower(&mut self.counts.bytes, u64::from(located.length));
         if let Some(live_bytes) = self.live_bytes.get_mut(&located.position.segment) {

@@ -18,8 +18,8 @@ use wmall_proto::{DiskId, PgId, PoolId, RpcError};
 
 use super::index::{Index, IndexBatch, PieceState};
 use super::index_flusher::IndexFlusher;
-use super::piece::{Entry, KIND_TOMBSTONE, Tombstone};
-use super::sign::{DiskSigner, DueReceipt};
+use super::piece::{JournalEntry, KIND_TOMBSTONE, Tombstone};
+use super::sign::{DiskSigner, PendingReceipt};
 use super::stats::DiskStats;
 
 /// Maximum number of operations in one index batch.
@@ -28,11 +28,11 @@ const BATCH: usize = 512;
 const FLUSH_EVERY: Duration = Duration::from_secs(5);
 /// Number of pieces at which periodic flushes stop and the database engine alone decides when to
 /// flush. In an index this large, every few flushes rewrite up to 64 MiB.
-const LARGE_INDEX: u64 = 100_000;
+const LARGE_INDEX_PIECES: u64 = 100_000;
 
 /// A piece's relocation by compaction.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Move {
+pub(super) struct PieceMove {
     pub(super) key: PoolChunk,
     pub(super) from: Position,
     /// New position; `None` if the piece was not copied.
@@ -43,10 +43,10 @@ pub(super) struct Move {
 pub(super) enum IndexOp {
     /// Indexes pieces that are durable in the journal. No receipt is issued for a piece whose slot has moved
     /// meanwhile.
-    Pieces(Vec<(DueReceipt, Position)>),
+    Pieces(Vec<(PendingReceipt, Position)>),
     /// Indexes a durable stamp, which retains an existing piece for another upload. No receipt is issued if
     /// the piece is gone.
-    Stamp(DueReceipt, Position),
+    Stamp(PendingReceipt, Position),
     /// Applies commit feed items to the disk with this id, and stores the feed position and epoch if given.
     Feed(DiskId, Vec<FeedItem>, Option<(u64, u64)>),
     /// Reconciles these pieces with their commit status, as reported by the metadata nodes.
@@ -62,7 +62,7 @@ pub(super) enum IndexOp {
     /// Starts moving these pieces for compaction. The reply says which are still at the given positions.
     BeginMoves(Vec<(PoolChunk, Position)>, mpsc::Sender<Vec<bool>>),
     /// Ends the moves, whether or not the pieces were copied.
-    EndMoves(Vec<Move>, mpsc::Sender<()>),
+    EndMoves(Vec<PieceMove>, mpsc::Sender<()>),
     /// Applies all earlier operations and flushes the index. Sent before a segment is deleted.
     Barrier(mpsc::Sender<bool>),
     /// Removes the live byte count of a deleted segment.
@@ -81,7 +81,7 @@ pub(super) struct IndexWriter {
     signer: Arc<DiskSigner>,
     flusher: IndexFlusher,
     /// Sender for the writer's own queue, used by the completion callbacks of tombstone appends.
-    pub(super) work: mpsc::Sender<IndexOp>,
+    pub(super) index_ops: mpsc::Sender<IndexOp>,
     /// Pieces that compaction is moving. The value is true if the piece needs a tombstone when the move ends.
     moving: HashMap<PoolChunk, bool>,
     batch: IndexBatch,
@@ -93,7 +93,7 @@ pub(super) struct IndexWriter {
 /// Replies to send once the current batch has been applied.
 #[derive(Default)]
 struct Replies {
-    receipts: Vec<DueReceipt>,
+    receipts: Vec<PendingReceipt>,
     moves: Vec<mpsc::Sender<()>>,
 }
 
@@ -113,7 +113,7 @@ impl IndexWriter {
         journal: Arc<Journal>,
         stats: Arc<DiskStats>,
         signer: Arc<DiskSigner>,
-        work: mpsc::Sender<IndexOp>,
+        index_ops: mpsc::Sender<IndexOp>,
     ) -> Self {
         let moving = HashMap::new();
         let batch = IndexBatch::default();
@@ -123,7 +123,7 @@ impl IndexWriter {
             journal,
             stats,
             signer,
-            work,
+            index_ops,
             moving,
             batch,
             tombstones: Vec::new(),
@@ -137,13 +137,13 @@ impl IndexWriter {
         self.retry_tombstones();
 
         while let Ok(first) = queue.recv() {
-            let mut works = vec![first];
-            works.extend(queue.try_iter().take(BATCH - 1));
-            let stop = works.iter().any(|w| matches!(w, IndexOp::Stop));
+            let mut ops = vec![first];
+            ops.extend(queue.try_iter().take(BATCH - 1));
+            let stop = ops.iter().any(|w| matches!(w, IndexOp::Stop));
 
             let mut replies = Replies::default();
-            let outcome = self.take_guarded(works, &mut replies);
-            self.answer(replies, &outcome);
+            let outcome = self.process_guarded(ops, &mut replies);
+            self.send_replies(replies, &outcome);
             self.write_tombstones();
             if stop {
                 return;
@@ -151,7 +151,7 @@ impl IndexWriter {
 
             // No timer is needed: the commit feed wakes this thread every second.
             if flushed.elapsed() >= FLUSH_EVERY {
-                if self.index.counts.pieces < LARGE_INDEX {
+                if self.index.counts.pieces < LARGE_INDEX_PIECES {
                     self.flusher.flush_soon();
                 }
                 flushed = Instant::now();
@@ -161,7 +161,7 @@ impl IndexWriter {
         }
     }
 
-    fn answer(&self, replies: Replies, outcome: &Result<(), StoreError>) {
+    fn send_replies(&self, replies: Replies, outcome: &Result<(), StoreError>) {
         match outcome {
             Ok(()) => self.signer.sign_and_send(replies.receipts),
             Err(error) => {
@@ -181,9 +181,9 @@ impl IndexWriter {
     ///
     /// After the first error or panic, every later batch fails too. Otherwise a later batch could advance the
     /// index position past the lost one.
-    fn take_guarded(
+    fn process_guarded(
         &mut self,
-        works: Vec<IndexOp>,
+        ops: Vec<IndexOp>,
         replies: &mut Replies,
     ) -> Result<(), StoreError> {
         if self.stats.failed() {
@@ -192,8 +192,8 @@ impl IndexWriter {
             ));
         }
 
-        let taking = std::panic::AssertUnwindSafe(|| self.take(works, replies));
-        let outcome = std::panic::catch_unwind(taking)
+        let processing = std::panic::AssertUnwindSafe(|| self.process_batch(ops, replies));
+        let outcome = std::panic::catch_unwind(processing)
             .unwrap_or_else(|_| Err(StoreError("the index panicked".into())));
         if let Err(error) = &outcome {
             tracing::error!(
@@ -209,25 +209,29 @@ impl IndexWriter {
         outcome
     }
 
-    fn take(&mut self, works: Vec<IndexOp>, replies: &mut Replies) -> Result<(), StoreError> {
-        for work in works {
-            self.take_one(work, replies)?;
+    fn process_batch(
+        &mut self,
+        ops: Vec<IndexOp>,
+        replies: &mut Replies,
+    ) -> Result<(), StoreError> {
+        for op in ops {
+            self.process_op(op, replies)?;
         }
         self.apply()
     }
 
     fn apply(&mut self) -> Result<(), StoreError> {
         self.index.apply(std::mem::take(&mut self.batch))?;
-        self.stats.set(&self.index);
+        self.stats.update_from(&self.index);
         Ok(())
     }
 
-    fn take_one(&mut self, work: IndexOp, replies: &mut Replies) -> Result<(), StoreError> {
+    fn process_op(&mut self, op: IndexOp, replies: &mut Replies) -> Result<(), StoreError> {
         let Self { index, batch, .. } = self;
-        match work {
+        match op {
             IndexOp::Pieces(pieces) => {
                 for (due, position) in pieces {
-                    if index.piece(batch, &due.header, position, due.length)? {
+                    if index.index_piece(batch, &due.header, position, due.length)? {
                         replies.receipts.push(due);
                     } else {
                         let _ = due.sender.send(Ok(None));
@@ -236,17 +240,19 @@ impl IndexWriter {
             }
             IndexOp::Stamp(due, position) => {
                 let header = due.header;
-                let held = index.held(batch, &header.key())?;
-                if held.is_some_and(|h| h.located.state != PieceState::Trash) {
+                let held = index.entry(batch, &header.key())?;
+                if held.is_some_and(|h| h.location.state != PieceState::Trash) {
                     replies.receipts.push(due);
                 } else {
                     let _ = due.sender.send(Ok(None));
                 }
 
-                index.enter(batch, &Entry::Stamp(header), position, 0)?;
+                index.index_record(batch, &JournalEntry::Stamp(header), position, 0)?;
             }
             IndexOp::Feed(own, items, position) => {
-                items.iter().try_for_each(|item| self.follow(own, item))?;
+                items
+                    .iter()
+                    .try_for_each(|item| self.apply_feed_item(own, item))?;
                 if let Some((position, epoch)) = position {
                     self.index.set_feed(&mut self.batch, position, epoch);
                 }
@@ -281,11 +287,11 @@ impl IndexWriter {
         Ok(())
     }
 
-    fn follow(&mut self, own: DiskId, item: &FeedItem) -> Result<(), StoreError> {
+    fn apply_feed_item(&mut self, own: DiskId, item: &FeedItem) -> Result<(), StoreError> {
         match item {
             FeedItem::Committed { chunk, counted } => {
-                let there = self.index.mark_committed(&mut self.batch, chunk)?;
-                if !there && counted.contains(&own) && is_honest() {
+                let is_present = self.index.mark_committed(&mut self.batch, chunk)?;
+                if !is_present && counted.contains(&own) && is_honest() {
                     tracing::error!(
                         name: "a_piece_that_a_commit_counts_on_is_not_here",
                         chunk = %chunk.chunk,
@@ -294,7 +300,7 @@ impl IndexWriter {
                     self.stats.add_corrupt(*chunk);
                 }
 
-                if there && self.stats.take_replaced(chunk) {
+                if is_present && self.stats.take_replaced(chunk) {
                     self.report_replaced(chunk)?;
                 }
                 Ok(())
@@ -313,9 +319,9 @@ impl IndexWriter {
     /// Queues a shard that replaced another for verification by the metadata nodes. The commit may rely on a
     /// receipt for the replaced shard, and only they know which digest was committed.
     fn report_replaced(&self, key: &PoolChunk) -> Result<(), StoreError> {
-        if let Some(held) = self.index.held(&self.batch, key)? {
-            let slot = held.located.slot;
-            let digest = held.located.digest(key);
+        if let Some(held) = self.index.entry(&self.batch, key)? {
+            let slot = held.location.slot;
+            let digest = held.location.digest(key);
             self.stats.add_doubted(DoubtedPiece {
                 key: *key,
                 slot,
@@ -355,7 +361,7 @@ impl IndexWriter {
         let (low, high) = pg.range(bits);
         let mut keys: BTreeSet<PoolChunk> = self
             .index
-            .changed_between(&self.batch, pool, (low, high))
+            .changed_between(&self.batch, pool, low, high)
             .collect();
 
         let mut after = None;
@@ -377,9 +383,9 @@ impl IndexWriter {
     }
 
     fn discard(&mut self, key: &PoolChunk, position: Position) -> Result<(), StoreError> {
-        let held = self.index.held(&self.batch, key)?;
-        if let Some(held) =
-            held.filter(|h| h.located.position == position && h.located.state != PieceState::Trash)
+        let held = self.index.entry(&self.batch, key)?;
+        if let Some(held) = held
+            .filter(|h| h.location.position == position && h.location.state != PieceState::Trash)
         {
             let up_to = self.index.discard(&mut self.batch, key, held)?;
             self.queue_tombstone(*key, up_to);
@@ -392,7 +398,7 @@ impl IndexWriter {
 
     fn queue_tombstone(&mut self, key: PoolChunk, up_to: Position) {
         match self.moving.get_mut(&key) {
-            Some(wanted) => *wanted = true,
+            Some(needs_tombstone) => *needs_tombstone = true,
             None => self.tombstones.push(Tombstone { key, up_to }),
         }
     }
@@ -400,31 +406,31 @@ impl IndexWriter {
     fn begin_moves(&mut self, pieces: &[(PoolChunk, Position)]) -> Result<Vec<bool>, StoreError> {
         let mut answers = Vec::with_capacity(pieces.len());
         for (key, position) in pieces {
-            let held = self.index.held(&self.batch, key)?;
-            let there = held.is_some_and(|h| {
-                h.located.position == *position && h.located.state != PieceState::Trash
+            let held = self.index.entry(&self.batch, key)?;
+            let is_in_place = held.is_some_and(|h| {
+                h.location.position == *position && h.location.state != PieceState::Trash
             });
-            if there {
+            if is_in_place {
                 self.moving.insert(*key, false);
             }
-            answers.push(there);
+            answers.push(is_in_place);
         }
         Ok(answers)
     }
 
-    fn end_move(&mut self, done: &Move) -> Result<(), StoreError> {
+    fn end_move(&mut self, done: &PieceMove) -> Result<(), StoreError> {
         let is_dead = self.moving.remove(&done.key).unwrap_or(false);
         if let Some(to) = done.to {
             self.index
-                .moved(&mut self.batch, &done.key, done.from, to)?;
+                .record_move(&mut self.batch, &done.key, done.from, to)?;
         }
 
         if is_dead {
             let copied = done.to.unwrap_or(done.from);
             // If the piece was stored again during the move, the tombstone must cover only the old record.
-            let up_to = match self.index.held(&self.batch, &done.key)? {
-                Some(held) if held.located.state == PieceState::Trash => {
-                    held.located.position.max(copied)
+            let up_to = match self.index.entry(&self.batch, &done.key)? {
+                Some(held) if held.location.state == PieceState::Trash => {
+                    held.location.position.max(copied)
                 }
                 Some(_) => done.from,
                 None => copied,
@@ -441,10 +447,10 @@ impl IndexWriter {
     fn retry_tombstones(&mut self) {
         let left = self.index.reader().trash(usize::MAX).unwrap_or_default();
         for key in left {
-            if let Ok(Some(held)) = self.index.held(&self.batch, &key) {
+            if let Ok(Some(held)) = self.index.entry(&self.batch, &key) {
                 self.tombstones.push(Tombstone {
                     key,
-                    up_to: held.located.position,
+                    up_to: held.location.position,
                 });
             }
         }
@@ -464,7 +470,7 @@ impl IndexWriter {
             };
             let records = tombstones.iter().map(record).collect();
 
-            let work = self.work.clone();
+            let work = self.index_ops.clone();
             self.journal.append_maintenance(
                 records,
                 move |outcome: Result<Vec<Position>, AppendError>| match outcome {

@@ -20,7 +20,7 @@ const VERSION: u32 = 1;
 /// The disk that was last seen in a directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct KnownFolder {
+pub(crate) struct KnownDisk {
     /// Name of the disk on this node.
     name: String,
     /// Incarnation of the disk, generated when it was formatted.
@@ -29,38 +29,38 @@ pub(crate) struct KnownFolder {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OnDisk {
+struct DisksFile {
     version: u32,
-    disks: BTreeMap<PathBuf, KnownFolder>,
+    disks: BTreeMap<PathBuf, KnownDisk>,
 }
 
 /// The disks that this node has used, by directory.
 #[derive(Debug)]
-pub(crate) struct KnownFolders {
-    folder: PathBuf,
-    disks: BTreeMap<PathBuf, KnownFolder>,
+pub(crate) struct KnownDisks {
+    directory: PathBuf,
+    disks: BTreeMap<PathBuf, KnownDisk>,
 }
 
-impl KnownFolders {
+impl KnownDisks {
     /// Loads the record from the identity directory. A missing file gives an empty record.
     pub(crate) fn load(identity: &Path) -> io::Result<Self> {
-        let folder = identity.to_path_buf();
-        let bytes = match std::fs::read(folder.join(FILE)) {
+        let directory = identity.to_path_buf();
+        let bytes = match std::fs::read(directory.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Ok(Self {
-                    folder,
+                    directory,
                     disks: BTreeMap::new(),
                 });
             }
             read => read?,
         };
 
-        let OnDisk { version, disks } = serde_json::from_slice(&bytes)?;
+        let DisksFile { version, disks } = serde_json::from_slice(&bytes)?;
         if version != VERSION {
             let found = format!("{FILE} has unsupported format version {version}");
             return Err(io::Error::new(io::ErrorKind::InvalidData, found));
         }
-        Ok(Self { folder, disks })
+        Ok(Self { directory, disks })
     }
 
     /// Returns whether the node has never had a disk.
@@ -69,32 +69,32 @@ impl KnownFolders {
     }
 
     /// Returns the disk that was last seen in the directory configured for `disk`.
-    pub(crate) fn of(&self, disk: &DiskConfig) -> Option<&KnownFolder> {
+    pub(crate) fn last_seen(&self, disk: &DiskConfig) -> Option<&KnownDisk> {
         self.disks.get(&disk.path)
     }
 
     /// Records that a disk is in its directory, and writes the file durably if that is a change.
     pub(crate) fn record(&mut self, disk: &DiskConfig, incarnation: Incarnation) -> io::Result<()> {
-        let place = KnownFolder {
+        let known = KnownDisk {
             name: disk.name.to_string(),
             incarnation,
         };
-        if self.of(disk) == Some(&place) {
+        if self.last_seen(disk) == Some(&known) {
             return Ok(());
         }
 
-        self.disks.insert(disk.path.clone(), place);
-        let on_disk = OnDisk {
+        self.disks.insert(disk.path.clone(), known);
+        let on_disk = DisksFile {
             version: VERSION,
             disks: self.disks.clone(),
         };
         let mut text = serde_json::to_vec_pretty(&on_disk)?;
         text.push(b'\n');
-        write_durably(&self.folder, FILE, &text, 0o600)
+        write_durably(&self.directory, FILE, &text, 0o600)
     }
 }
 
-impl std::fmt::Display for KnownFolder {
+impl std::fmt::Display for KnownDisk {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "disk {} (incarnation {})", self.name, self.incarnation)
     }
@@ -115,23 +115,23 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_remembered_by_its_folder_and_a_damaged_file_is_an_error() {
-        let folder = tempfile::tempdir().unwrap();
+    fn known_disks_persist_and_damaged_file_is_an_error() {
+        let directory = tempfile::tempdir().unwrap();
         let here = disk(Path::new("/a"));
         let there = disk(Path::new("/b"));
-        let mut places = KnownFolders::load(folder.path()).unwrap();
-        assert_eq!(places.of(&here), None);
+        let mut known = KnownDisks::load(directory.path()).unwrap();
+        assert_eq!(known.last_seen(&here), None);
 
-        places.record(&here, Incarnation([1; 16])).unwrap();
-        places.record(&here, Incarnation([2; 16])).unwrap();
-        let again = KnownFolders::load(folder.path()).unwrap();
+        known.record(&here, Incarnation([1; 16])).unwrap();
+        known.record(&here, Incarnation([2; 16])).unwrap();
+        let again = KnownDisks::load(directory.path()).unwrap();
         assert_eq!(
-            again.of(&here).map(|place| place.incarnation),
+            again.last_seen(&here).map(|place| place.incarnation),
             Some(Incarnation([2; 16]))
         );
-        assert_eq!(again.of(&there), None);
+        assert_eq!(again.last_seen(&there), None);
 
-        std::fs::write(folder.path().join(FILE), "{").unwrap();
-        assert!(KnownFolders::load(folder.path()).is_err());
+        std::fs::write(directory.path().join(FILE), "{").unwrap();
+        assert!(KnownDisks::load(directory.path()).is_err());
     }
 }

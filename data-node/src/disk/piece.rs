@@ -16,13 +16,18 @@ pub(crate) const KIND_TOMBSTONE: u8 = 3;
 pub(crate) const KIND_COPY: u8 = 4;
 
 /// Size of a replica's header, in bytes.
-const HEADER: usize = 2 + 32 + 1 + 16 + 8;
+const REPLICA_HEADER_BYTES: usize = 2 + 32 + 1 + 16 + 8;
 /// Additional header bytes of a shard.
-const SHARD: usize = 32 + 4;
+const SHARD_EXTRA_BYTES: usize = 32 + 4;
 
 /// Returns the size of a piece's header, in bytes.
 pub(crate) fn header_length(shard: Option<&Shard>) -> usize {
-    HEADER + if shard.is_some() { SHARD } else { 0 }
+    REPLICA_HEADER_BYTES
+        + if shard.is_some() {
+            SHARD_EXTRA_BYTES
+        } else {
+            0
+        }
 }
 
 /// Header of a piece, compaction copy or stamp record.
@@ -134,14 +139,14 @@ impl Tombstone {
 
 /// A decoded journal record, without its payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Entry {
+pub(crate) enum JournalEntry {
     Piece(PieceHeader),
     Stamp(PieceHeader),
     Copy(PieceHeader),
     Tombstone(Tombstone),
 }
 
-impl Entry {
+impl JournalEntry {
     /// Decodes a record's metadata. Returns `None` if the kind is unknown or the metadata is malformed.
     pub(crate) fn decode(kind: u8, meta: &[u8]) -> Option<Self> {
         match kind {
@@ -169,7 +174,10 @@ mod tests {
             shard: None,
         };
         let bytes = header.encode();
-        assert_eq!((bytes.len(), header.digest()), (HEADER, [7; 32]));
+        assert_eq!(
+            (bytes.len(), header.digest()),
+            (REPLICA_HEADER_BYTES, [7; 32])
+        );
         assert_eq!(PieceHeader::decode(&bytes), Some(header));
 
         let shard = Shard {
@@ -186,10 +194,10 @@ mod tests {
             (header_length(Some(&shard)), [3; 32])
         );
         assert_eq!(PieceHeader::decode(&long), Some(striped));
-        assert_eq!(long[..HEADER], bytes);
+        assert_eq!(long[..REPLICA_HEADER_BYTES], bytes);
         assert_eq!(
-            Entry::decode(KIND_STAMP, &bytes),
-            Some(Entry::Stamp(header))
+            JournalEntry::decode(KIND_STAMP, &bytes),
+            Some(JournalEntry::Stamp(header))
         );
 
         let up_to = Position {
@@ -202,8 +210,8 @@ mod tests {
         };
         let end = tombstone.encode();
         assert_eq!(
-            Entry::decode(KIND_TOMBSTONE, &end),
-            Some(Entry::Tombstone(tombstone))
+            JournalEntry::decode(KIND_TOMBSTONE, &end),
+            Some(JournalEntry::Tombstone(tombstone))
         );
 
         for (kind, bytes) in [
@@ -211,12 +219,12 @@ mod tests {
             (KIND_COPY, long),
             (KIND_TOMBSTONE, end),
         ] {
-            assert_eq!(Entry::decode(kind, &bytes[1..]), None);
+            assert_eq!(JournalEntry::decode(kind, &bytes[1..]), None);
             assert_eq!(
-                Entry::decode(kind, &[bytes.as_slice(), &[0]].concat()),
+                JournalEntry::decode(kind, &[bytes.as_slice(), &[0]].concat()),
                 None
             );
-            assert_eq!(Entry::decode(99, &bytes), None);
+            assert_eq!(JournalEntry::decode(99, &bytes), None);
         }
     }
 }

@@ -6,7 +6,7 @@ use wmall_journal::{Damage, Disk, Journal, Options, Position};
 
 use super::error::DiskError;
 use super::index::{Index, IndexBatch};
-use super::piece::Entry;
+use super::piece::JournalEntry;
 use super::stats::DiskStats;
 
 /// Number of replayed records per index batch.
@@ -36,7 +36,7 @@ pub(super) fn replay(
     stats: &DiskStats,
 ) -> Result<Journal, DiskError> {
     let mut batch = IndexBatch::default();
-    let mut waiting = 0;
+    let mut batched = 0;
     let mut corrupt = Vec::new();
     let mut lost = false;
     let mut has_covered = false;
@@ -56,8 +56,8 @@ pub(super) fn replay(
         );
         is_covered_damaged |= covered.is_some_and(|at| affects(&damage, at));
         match damage {
-            Damage::Payload(found) => match Entry::decode(found.kind, found.meta) {
-                Some(Entry::Piece(header) | Entry::Copy(header)) => {
+            Damage::Payload(found) => match JournalEntry::decode(found.kind, found.meta) {
+                Some(JournalEntry::Piece(header) | JournalEntry::Copy(header)) => {
                     corrupt.push((header.key(), found.position))
                 }
                 _ => lost = true,
@@ -67,7 +67,7 @@ pub(super) fn replay(
     };
 
     let replay = |found: wmall_journal::Found<'_>| {
-        let entry = Entry::decode(found.kind, found.meta);
+        let entry = JournalEntry::decode(found.kind, found.meta);
         let entry = entry
             .ok_or_else(|| format!("unknown or malformed journal record of kind {}", found.kind))?;
 
@@ -76,11 +76,11 @@ pub(super) fn replay(
             return Ok(());
         }
 
-        let entered = index.enter(&mut batch, &entry, found.position, found.payload_length);
+        let entered = index.index_record(&mut batch, &entry, found.position, found.payload_length);
         entered.map_err(|e| e.to_string())?;
-        waiting += 1;
-        if waiting >= REPLAY_BATCH && covered.is_none() {
-            waiting = 0;
+        batched += 1;
+        if batched >= REPLAY_BATCH && covered.is_none() {
+            batched = 0;
             index
                 .apply(std::mem::take(&mut batch))
                 .map_err(|e| e.to_string())?;
@@ -89,8 +89,8 @@ pub(super) fn replay(
     };
 
     let journal = Journal::open_damaged(disk.clone(), options.clone(), replay, damaged)?;
-    let there = journal.segments();
-    let is_retired = |segment| !there.contains(&segment) && there.last() > Some(&segment);
+    let segments = journal.segments();
+    let is_retired = |segment| !segments.contains(&segment) && segments.last() > Some(&segment);
     if covered.is_some_and(|at| !is_retired(at.segment)) && !has_covered && !is_covered_damaged {
         tracing::error!(name: "index_ahead_of_journal", "the disk's journal has lost its last records; rebuilding the index");
         drop(journal);
@@ -111,8 +111,8 @@ pub(super) fn replay(
         stats.add_corrupt(key);
         // The piece becomes trash; the index writer appends its tombstone at startup.
         if let Some(held) = index
-            .held(&batch, &key)?
-            .filter(|h| h.located.position == position)
+            .entry(&batch, &key)?
+            .filter(|h| h.location.position == position)
         {
             index.discard(&mut batch, &key, held)?;
         }
@@ -126,13 +126,13 @@ pub(super) fn replay(
         .live_bytes
         .keys()
         .copied()
-        .filter(|s| !there.contains(s))
+        .filter(|s| !segments.contains(s))
         .collect();
     gone.into_iter()
         .for_each(|segment| index.forget_segment(&mut batch, segment));
 
     index.apply(batch)?;
-    index.replayed();
+    index.finish_replay();
     if covered.is_none() {
         index.reader().set_trusted(true);
     }

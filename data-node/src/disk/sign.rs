@@ -30,7 +30,7 @@ pub(crate) enum ShardSignature {
 }
 
 /// A receipt waiting to be signed, with the channel to deliver it on.
-pub(super) struct DueReceipt {
+pub(super) struct PendingReceipt {
     pub(super) header: PieceHeader,
     pub(super) length: u32,
     pub(super) shard_signature: ShardSignature,
@@ -85,7 +85,7 @@ impl DiskSigner {
     }
 
     /// Signs a receipt for a piece. The piece must be durable and verified.
-    pub(super) fn promise(
+    pub(super) fn sign_receipt(
         &self,
         header: &PieceHeader,
         length: u32,
@@ -94,10 +94,10 @@ impl DiskSigner {
     }
 
     /// Signs and delivers a batch of receipts. Receipts for replicas always share signatures.
-    pub(super) fn sign_and_send(&self, due: Vec<DueReceipt>) {
-        let mut batches: Vec<Vec<DueReceipt>> = Vec::new();
+    pub(super) fn sign_and_send(&self, due: Vec<PendingReceipt>) {
+        let mut batches: Vec<Vec<PendingReceipt>> = Vec::new();
         for one in due {
-            let may_share = |due: &DueReceipt| {
+            let may_share = |due: &PendingReceipt| {
                 due.header.shard.is_none() || due.shard_signature == ShardSignature::Shared
             };
             match batches.last_mut() {

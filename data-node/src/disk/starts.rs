@@ -12,8 +12,8 @@ use wmall_runtime::folder::write_durably;
 const FILE: &str = "starts";
 
 /// Durably increments the start counter and returns it. A missing file counts as zero.
-pub(super) fn count(folder: &Path) -> io::Result<u64> {
-    let before: u64 = match fs::read_to_string(folder.join(FILE)) {
+pub(super) fn increment(directory: &Path) -> io::Result<u64> {
+    let before: u64 = match fs::read_to_string(directory.join(FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
         // Treat an unreadable counter as zero. The metadata nodes supply the correct value at registration.
         Err(error)
@@ -26,13 +26,13 @@ pub(super) fn count(folder: &Path) -> io::Result<u64> {
     };
 
     let now = before.saturating_add(1);
-    set(folder, now)?;
+    set(directory, now)?;
     Ok(now)
 }
 
 /// Durably sets the start counter.
-pub(super) fn set(folder: &Path, starts: u64) -> io::Result<()> {
-    write_durably(folder, FILE, format!("{starts}\n").as_bytes(), 0o644)
+pub(super) fn set(directory: &Path, starts: u64) -> io::Result<()> {
+    write_durably(directory, FILE, format!("{starts}\n").as_bytes(), 0o644)
 }
 
 #[cfg(test)]
@@ -40,19 +40,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_start_counts_and_goes_on_from_what_was_set() {
-        let folder = tempfile::tempdir().unwrap();
+    fn start_counter_increments_from_stored_value() {
+        let directory = tempfile::tempdir().unwrap();
         assert_eq!(
-            (count(folder.path()).unwrap(), count(folder.path()).unwrap()),
+            (
+                increment(directory.path()).unwrap(),
+                increment(directory.path()).unwrap()
+            ),
             (1, 2)
         );
 
-        set(folder.path(), 70).unwrap();
-        assert_eq!(count(folder.path()).unwrap(), 71);
+        set(directory.path(), 70).unwrap();
+        assert_eq!(increment(directory.path()).unwrap(), 71);
 
         for junk in [&b"junk"[..], b"\xff\xfe"] {
-            fs::write(folder.path().join(FILE), junk).unwrap();
-            assert_eq!(count(folder.path()).unwrap(), 1);
+            fs::write(directory.path().join(FILE), junk).unwrap();
+            assert_eq!(increment(directory.path()).unwrap(), 1);
         }
     }
 }

@@ -14,7 +14,7 @@ use wmall_proto::NodeName;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::DoubtedPiece;
 
-use super::index::{Counts, Index};
+use super::index::{Index, PieceCounts};
 
 /// Maximum number of corrupt or missing pieces queued for reporting. On overflow the disk sets its data loss
 /// flag, so that all its placement groups are rechecked.
@@ -22,10 +22,10 @@ const MAX_CORRUPT: usize = 65_536;
 /// Maximum number of replaced shards to remember, and of disputed pieces to queue for reporting. Beyond this
 /// limit, only challenges detect a wrong shard.
 const MAX_REPLACED: usize = 4096;
-/// Maximum number of requested but missing pieces queued for reporting; `MAX_ASKED_BY_ONE` is the limit per
+/// Maximum number of requested but missing pieces queued for reporting; `MAX_REQUESTED_PER_CALLER` is the limit per
 /// caller. Further pieces are dropped until they are requested again.
-const MAX_ASKED: usize = 1024;
-const MAX_ASKED_BY_ONE: usize = 64;
+const MAX_REQUESTED: usize = 1024;
+const MAX_REQUESTED_PER_CALLER: usize = 64;
 
 /// Shared counters and status flags of a disk, updated by its threads.
 #[derive(Default)]
@@ -43,7 +43,7 @@ pub(super) struct DiskStats {
     full: AtomicBool,
     /// Set while the commit feed position is lost and all pieces are being reconciled with the metadata
     /// nodes.
-    walking: AtomicBool,
+    reconciling: AtomicBool,
     /// Data loss flag: unidentified data was lost, and the metadata nodes have not been told yet.
     lost: AtomicBool,
     corrupt: Mutex<Vec<PoolChunk>>,
@@ -52,7 +52,7 @@ pub(super) struct DiskStats {
     /// Pieces whose digest the metadata nodes must compare with the committed digest.
     doubted: Mutex<Vec<DoubtedPiece>>,
     /// Missing pieces that were requested, each with the name of the caller.
-    asked: Mutex<BTreeMap<PoolChunk, NodeName>>,
+    requested: Mutex<BTreeMap<PoolChunk, NodeName>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -60,7 +60,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl DiskStats {
-    pub(super) fn set(&self, index: &Index) {
+    pub(super) fn update_from(&self, index: &Index) {
         self.pieces.store(index.counts.pieces, Ordering::Relaxed);
         self.bytes.store(index.counts.bytes, Ordering::Relaxed);
         *lock(&self.end) = index.end;
@@ -69,9 +69,9 @@ impl DiskStats {
         lock(&self.live_bytes).clone_from(&index.live_bytes);
     }
 
-    pub(super) fn counts(&self) -> Counts {
+    pub(super) fn counts(&self) -> PieceCounts {
         let load = |n: &AtomicU64| n.load(Ordering::Relaxed);
-        Counts {
+        PieceCounts {
             pieces: load(&self.pieces),
             bytes: load(&self.bytes),
         }
@@ -101,12 +101,12 @@ impl DiskStats {
         self.full.store(full, Ordering::Release);
     }
 
-    pub(super) fn set_walking(&self, walking: bool) {
-        self.walking.store(walking, Ordering::Release);
+    pub(super) fn set_reconciling(&self, reconciling: bool) {
+        self.reconciling.store(reconciling, Ordering::Release);
     }
 
-    pub(super) fn walking(&self) -> bool {
-        self.walking.load(Ordering::Acquire)
+    pub(super) fn is_reconciling(&self) -> bool {
+        self.reconciling.load(Ordering::Acquire)
     }
 
     pub(super) fn set_lost(&self, lost: bool) {
@@ -157,10 +157,10 @@ impl DiskStats {
 
     /// Queues a report that caller `by` requested a piece which the cluster map assigns to this disk, but
     /// which is missing.
-    pub(super) fn add_asked(&self, key: PoolChunk, by: &NodeName) {
-        let mut asked = lock(&self.asked);
-        let has_room = asked.len() < MAX_ASKED
-            && asked.values().filter(|caller| *caller == by).count() < MAX_ASKED_BY_ONE;
+    pub(super) fn add_requested(&self, key: PoolChunk, by: &NodeName) {
+        let mut asked = lock(&self.requested);
+        let has_room = asked.len() < MAX_REQUESTED
+            && asked.values().filter(|caller| *caller == by).count() < MAX_REQUESTED_PER_CALLER;
         if has_room {
             asked.entry(key).or_insert_with(|| by.clone());
         }
@@ -173,8 +173,8 @@ impl DiskStats {
     }
 
     /// Removes and returns the missing pieces that callers requested, without duplicates.
-    pub(super) fn take_asked(&self) -> Vec<PoolChunk> {
-        std::mem::take(&mut *lock(&self.asked))
+    pub(super) fn take_requested(&self) -> Vec<PoolChunk> {
+        std::mem::take(&mut *lock(&self.requested))
             .into_keys()
             .collect()
     }
@@ -197,27 +197,27 @@ mod tests {
         let stats = DiskStats::default();
         let name = |n: u32| NodeName::new(format!("user-{n}")).unwrap();
 
-        (0..1000).for_each(|n| stats.add_asked(key(n), &name(0)));
-        stats.add_asked(key(5000), &name(1));
+        (0..1000).for_each(|n| stats.add_requested(key(n), &name(0)));
+        stats.add_requested(key(5000), &name(1));
         assert_eq!(
-            stats.take_asked().len(),
-            MAX_ASKED_BY_ONE + 1,
+            stats.take_requested().len(),
+            MAX_REQUESTED_PER_CALLER + 1,
             "one caller has its share"
         );
 
         for caller in 0..100 {
-            (0..100).for_each(|n| stats.add_asked(key(caller * 100 + n), &name(caller)));
+            (0..100).for_each(|n| stats.add_requested(key(caller * 100 + n), &name(caller)));
         }
-        assert_eq!(stats.take_asked().len(), MAX_ASKED);
+        assert_eq!(stats.take_requested().len(), MAX_REQUESTED);
         assert!(
-            !stats.lost() && stats.take_asked().is_empty(),
+            !stats.lost() && stats.take_requested().is_empty(),
             "no groups are looked through for it"
         );
 
-        stats.add_asked(key(7), &name(1));
-        stats.add_asked(key(7), &name(2));
+        stats.add_requested(key(7), &name(1));
+        stats.add_requested(key(7), &name(2));
         assert_eq!(
-            (stats.take_asked(), stats.take_corrupt(9)),
+            (stats.take_requested(), stats.take_corrupt(9)),
             (vec![key(7)], vec![])
         );
     }

@@ -23,9 +23,9 @@ use wmall_runtime::ballast::{self, Ballast};
 use wmall_runtime::{FolderLock, TimedDisk, volume};
 
 use super::compaction::Compactor;
-use super::compaction::policy::Unprofitable;
+use super::compaction::policy::UnprofitableSegments;
 use super::error::DiskError;
-use super::index::{Counts, Index, IndexReader, PieceLocation};
+use super::index::{Index, IndexReader, PieceCounts, PieceLocation};
 use super::index_writer::{IndexOp, IndexWriter};
 use super::replay::replay;
 use super::shards_in_flight::ShardsInFlight;
@@ -33,7 +33,7 @@ use super::sign::DiskSigner;
 use super::starts;
 use super::stats::DiskStats;
 use super::superblock::Superblock;
-use crate::capacity::OnFileSystem;
+use crate::capacity::FileSystemSample;
 use crate::config::DiskConfig;
 
 mod findings;
@@ -43,7 +43,7 @@ mod write;
 
 pub(crate) use write::NewPiece;
 
-pub(crate) use verify::{Look, MAX_RELOCATION_RETRIES};
+pub(crate) use verify::{MAX_RELOCATION_RETRIES, Verification};
 
 /// Minimum segment size, which must fit the largest piece. Large disks use segments of up to `MAX_SEGMENT` to
 /// limit the number of files.
@@ -57,7 +57,7 @@ pub(crate) const RESERVED_FREE_BYTES: u64 = 32 << 20;
 
 /// Usage and health of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Usage {
+pub(crate) struct DiskUsage {
     pub(crate) pieces: u64,
     pub(crate) bytes: u64,
     pub(crate) segment_bytes: u64,
@@ -87,15 +87,15 @@ pub(crate) struct DiskStore {
     starts: AtomicU64,
     reader: IndexReader,
     stats: Arc<DiskStats>,
-    work: mpsc::Sender<IndexOp>,
+    index_ops: mpsc::Sender<IndexOp>,
     journal: Arc<Journal>,
     /// Milliseconds by which this disk's scrub is overdue. Set by the scrubber.
     pub(crate) scrub_late_ms: AtomicU64,
     /// Limits how many puts may verify an existing piece concurrently.
-    turns: Arc<Semaphore>,
+    verify_permits: Arc<Semaphore>,
     pub(crate) shards_in_flight: ShardsInFlight,
     /// Dropped to stop the compactor.
-    compacting: Option<mpsc::Sender<()>>,
+    stop_compactor: Option<mpsc::Sender<()>>,
     compactor: Option<JoinHandle<()>>,
     index_writer: Option<JoinHandle<()>>,
     _lock: Option<FolderLock>,
@@ -121,14 +121,14 @@ fn segment_size(config: &DiskConfig) -> u64 {
 
 /// Returns the maximum number of files that a disk may have open: as many segments as can fit, plus a margin
 /// for the index and for segments being created or compacted.
-pub(crate) fn open_files(config: &DiskConfig) -> u64 {
+pub(crate) fn max_open_files(config: &DiskConfig) -> u64 {
     const EXTRA_FILES: u64 = 32;
     const MAX_OPEN_TABLES: u64 = 256;
 
-    let can_have = volume::size(&config.path).unwrap_or(u64::MAX);
+    let file_system_bytes = volume::size(&config.path).unwrap_or(u64::MAX);
     let segments = config
         .max_bytes
-        .min(can_have)
+        .min(file_system_bytes)
         .div_ceil(segment_size(config));
     segments + segments.min(MAX_OPEN_TABLES) + EXTRA_FILES
 }
@@ -141,9 +141,9 @@ impl DiskStore {
         let (index, replay_from) = Index::open(&config.path.join("index"))?;
 
         // Compacting the index writes new tables before it deletes the old ones.
-        let for_index = (config.max_bytes >> 10).min(256 << 20);
+        let index_reserve = (config.max_bytes >> 10).min(256 << 20);
         let disk = RealDisk::open(config.path.join("segments"))?
-            .keeping_free(RESERVED_FREE_BYTES + for_index);
+            .keeping_free(RESERVED_FREE_BYTES + index_reserve);
         #[cfg(feature = "testing")]
         let disk = crate::injected::InjectedDisk(disk);
         let disk = Arc::new(TimedDisk::new(disk, config.name.as_str()));
@@ -161,7 +161,7 @@ impl DiskStore {
         };
         let mut store = Self::assemble(config, parts)?;
         store._lock = Some(lock);
-        store.starts = AtomicU64::new(starts::count(&config.path)?);
+        store.starts = AtomicU64::new(starts::increment(&config.path)?);
 
         store.start_compactor(Ballast::new(
             config.path.clone(),
@@ -197,17 +197,17 @@ impl DiskStore {
         let stats = Arc::new(DiskStats::default());
         let journal = Arc::new(replay(disk, options, &mut index, replay_from, &stats)?);
         let reader = index.reader();
-        stats.set(&index);
+        stats.update_from(&index);
         stats.set_lost(reader.lost()?);
 
-        let (work, queue) = mpsc::channel();
+        let (index_ops, queue) = mpsc::channel();
         let signer = Arc::new(DiskSigner::new(cluster, &superblock));
         let index_writer = IndexWriter::new(
             index,
             journal.clone(),
             stats.clone(),
             signer.clone(),
-            work.clone(),
+            index_ops.clone(),
         );
         let index_writer = std::thread::Builder::new()
             .name(format!("index-{}", config.name))
@@ -222,11 +222,11 @@ impl DiskStore {
             scrub_late_ms: AtomicU64::new(0),
             reader,
             stats,
-            work,
+            index_ops,
             journal,
-            turns: Arc::new(Semaphore::new(verify::TURNS)),
+            verify_permits: Arc::new(Semaphore::new(verify::MAX_CONCURRENT_VERIFICATIONS)),
             shards_in_flight: ShardsInFlight::default(),
-            compacting: None,
+            stop_compactor: None,
             compactor: None,
             index_writer: Some(index_writer),
             _lock: None,
@@ -238,25 +238,25 @@ impl DiskStore {
             journal: self.journal.clone(),
             reader: self.reader.clone(),
             stats: self.stats.clone(),
-            work: self.work.clone(),
+            index_ops: self.index_ops.clone(),
             ballast,
             name: self.name.clone(),
-            room: self
+            usable_bytes: self
                 .config
                 .max_bytes
                 .saturating_sub(segment_size(&self.config)),
-            unprofitable: Unprofitable::default(),
-            given_up: Vec::new(),
-            first: None,
+            unprofitable: UnprofitableSegments::default(),
+            postponed: Vec::new(),
+            forced_next: None,
         }
     }
 
     fn start_compactor(&mut self, ballast: Ballast) -> Result<(), DiskError> {
         let compactor = self.compactor(ballast);
-        let (compacting, stop) = mpsc::channel();
+        let (stop_compactor, stop) = mpsc::channel();
         let thread = std::thread::Builder::new().name(format!("compact-{}", self.name));
         self.compactor = Some(thread.spawn(move || compactor.run(&stop))?);
-        self.compacting = Some(compacting);
+        self.stop_compactor = Some(stop_compactor);
         Ok(())
     }
 
@@ -285,21 +285,21 @@ impl DiskStore {
     }
 
     /// Returns the disk's current usage and health.
-    pub(crate) fn usage(&self) -> Usage {
-        let Counts { pieces, bytes } = self.stats.counts();
-        let of = |n: &u64| self.journal.segment_bytes(*n).unwrap_or(0);
+    pub(crate) fn usage(&self) -> DiskUsage {
+        let PieceCounts { pieces, bytes } = self.stats.counts();
+        let segment_length = |n: &u64| self.journal.segment_bytes(*n).unwrap_or(0);
         let segments = self.journal.segments();
         let live = self.stats.live_bytes();
-        let segment_bytes = segments.iter().map(of).sum();
+        let segment_bytes = segments.iter().map(segment_length).sum();
 
         // Skip the active segment: its dead bytes count only once it is sealed.
         let full = segments.split_last().map_or(&[][..], |(_, full)| full);
-        let dead = |n: &u64| of(n).saturating_sub(live.get(n).copied().unwrap_or(0));
+        let dead = |n: &u64| segment_length(n).saturating_sub(live.get(n).copied().unwrap_or(0));
         let dead_bytes = full.iter().map(dead).sum();
 
         let reserved_bytes = segment_size(&self.config);
         let failed = self.journal.fenced().is_some() || self.stats.failed();
-        Usage {
+        DiskUsage {
             pieces,
             bytes,
             segment_bytes,
@@ -315,9 +315,9 @@ impl DiskStore {
 
     /// Measures the disk's ballast file and the free space of its file system. Blocks indefinitely if the
     /// disk hangs.
-    pub(crate) fn on_file_system(&self) -> OnFileSystem {
+    pub(crate) fn measure_file_system(&self) -> FileSystemSample {
         let path = &self.config.path;
-        OnFileSystem {
+        FileSystemSample {
             ballast_bytes: ballast::held_in(path),
             file_system: volume::of(path).ok(),
         }
@@ -325,7 +325,7 @@ impl DiskStore {
 
     /// Passes an index result through. On error, marks the disk as failed and the index for rebuilding at the
     /// next start.
-    fn indexed<T>(&self, outcome: Result<T, StoreError>) -> Result<T, StoreError> {
+    fn fail_on_index_error<T>(&self, outcome: Result<T, StoreError>) -> Result<T, StoreError> {
         outcome.inspect_err(|error| {
             tracing::error!(
                 name: "the_index_can_t_be_read_restart_the_node_to_have_it_built_anew",
@@ -344,40 +344,40 @@ impl DiskStore {
 
     /// Queues commit feed items for the index writer, with the feed position and epoch if given. They are
     /// applied asynchronously, in order.
-    pub(crate) fn follow(&self, mut items: Vec<FeedItem>, position: Option<(u64, u64)>) {
+    pub(crate) fn apply_feed(&self, mut items: Vec<FeedItem>, position: Option<(u64, u64)>) {
         // An unregistered disk is not in any replica set.
         let Some(own) = self.id() else { return };
         items.retain(|item| !matches!(item, FeedItem::Released { disk, .. } if *disk != own));
-        let _ = self.work.send(IndexOp::Feed(own, items, position));
+        let _ = self.index_ops.send(IndexOp::Feed(own, items, position));
     }
 
     /// Queues the commit status that the metadata nodes reported for the pieces in `asked`. It is applied
     /// asynchronously, in order.
     pub(crate) fn reconcile(&self, asked: Vec<PoolChunk>, known: PiecesKnown) {
-        let _ = self.work.send(IndexOp::Known(asked, known));
+        let _ = self.index_ops.send(IndexOp::Known(asked, known));
     }
 
     /// Returns the commit feed position and epoch, or `None` if the index has never followed the feed.
     pub(crate) fn feed(&self) -> Result<Option<(u64, u64)>, StoreError> {
-        self.indexed(self.reader.feed())
+        self.fail_on_index_error(self.reader.feed())
     }
 
     /// Returns whether the disk has applied the commit feed up to `index`, and no full reconciliation scan is
     /// in progress.
     pub(crate) fn is_caught_up_to(&self, index: u64) -> bool {
-        !self.stats.walking()
+        !self.stats.is_reconciling()
             && matches!(self.reader.feed(), Ok(Some((position, _))) if position >= index)
     }
 
     /// Records whether a full reconciliation scan is in progress.
-    pub(crate) fn set_walking(&self, walking: bool) {
-        self.stats.set_walking(walking);
+    pub(crate) fn set_reconciling(&self, reconciling: bool) {
+        self.stats.set_reconciling(reconciling);
     }
 
     /// Returns the commit feed position, or `None` if it is unknown or a full reconciliation scan is in
     /// progress.
     pub(crate) fn feed_position(&self) -> Option<u64> {
-        if self.stats.walking() {
+        if self.stats.is_reconciling() {
             return None;
         }
         self.feed().ok().flatten().map(|(position, _)| position)
@@ -392,12 +392,12 @@ impl Drop for DiskStore {
     /// Stops the compactor first, because it depends on the index writer. The journal's writer thread stops
     /// when the journal is dropped.
     fn drop(&mut self) {
-        drop(self.compacting.take());
+        drop(self.stop_compactor.take());
         if let Some(thread) = self.compactor.take() {
             let _ = thread.join();
         }
 
-        let _ = self.work.send(IndexOp::Stop);
+        let _ = self.index_ops.send(IndexOp::Stop);
         if let Some(thread) = self.index_writer.take() {
             let _ = thread.join();
         }

@@ -12,7 +12,7 @@ use wmall_proto::ids::{parse_hex, to_hex};
 use wmall_proto::{Incarnation, NodeName};
 use wmall_runtime::folder::write_durably;
 
-use super::known_folders::KnownFolder;
+use super::known_folders::KnownDisk;
 use crate::config::DiskConfig;
 use crate::topology_file;
 
@@ -66,7 +66,7 @@ pub enum FormatError {
 
 impl FormatError {
     /// Builds the error for a directory whose disk has disappeared.
-    pub(crate) fn absent(disk: &DiskConfig, before: &KnownFolder) -> Self {
+    pub(crate) fn absent(disk: &DiskConfig, before: &KnownDisk) -> Self {
         let name = disk.name.clone();
         let path = disk.path.display().to_string();
         Self::Absent {
@@ -88,7 +88,7 @@ pub struct Superblock {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OnDisk {
+struct SuperblockFile {
     version: u32,
     incarnation: Incarnation,
     signing_key: String,
@@ -96,8 +96,8 @@ struct OnDisk {
     check: String,
 }
 
-impl OnDisk {
-    fn check(incarnation: &Incarnation, seed: &[u8; 32]) -> String {
+impl SuperblockFile {
+    fn checksum(incarnation: &Incarnation, seed: &[u8; 32]) -> String {
         let mut hasher = blake3::Hasher::new();
         hasher
             .update(b"wmall.disk.v1")
@@ -109,18 +109,18 @@ impl OnDisk {
 
 impl Superblock {
     /// Returns whether the directory contains a superblock.
-    pub fn exists(folder: &Path) -> bool {
-        folder.join(FILE).exists()
+    pub fn exists(directory: &Path) -> bool {
+        directory.join(FILE).exists()
     }
 
     /// Formats an empty directory, durably. The directory may contain `lost+found`, a copy of the cluster
     /// map, and the remains of an interrupted format.
-    pub fn format(folder: &Path) -> Result<Self, FormatError> {
+    pub fn format(directory: &Path) -> Result<Self, FormatError> {
         let failed = |source| FormatError::Io {
-            path: folder.display().to_string(),
+            path: directory.display().to_string(),
             source,
         };
-        fs::create_dir_all(folder).map_err(failed)?;
+        fs::create_dir_all(directory).map_err(failed)?;
 
         let ours = |e: &fs::DirEntry| {
             let named = e.file_name() == UNFINISHED
@@ -130,15 +130,17 @@ impl Superblock {
             named && e.file_type().is_ok_and(|t| t.is_file())
         };
         let foreign = |e: &fs::DirEntry| e.file_name() != "lost+found" && !ours(e);
-        let mut entries = fs::read_dir(folder).map_err(failed)?.filter_map(Result::ok);
+        let mut entries = fs::read_dir(directory)
+            .map_err(failed)?
+            .filter_map(Result::ok);
         if entries.any(|e| foreign(&e)) {
-            return Err(FormatError::NotEmpty(folder.display().to_string()));
+            return Err(FormatError::NotEmpty(directory.display().to_string()));
         }
 
         let incarnation = Incarnation(wmall_runtime::random::bytes());
         let seed: [u8; 32] = wmall_runtime::random::bytes();
-        let check = OnDisk::check(&incarnation, &seed);
-        let on_disk = OnDisk {
+        let check = SuperblockFile::checksum(&incarnation, &seed);
+        let on_disk = SuperblockFile {
             version: VERSION,
             incarnation,
             signing_key: to_hex(&seed),
@@ -147,7 +149,7 @@ impl Superblock {
 
         let mut text = serde_json::to_vec_pretty(&on_disk).map_err(|e| failed(e.into()))?;
         text.push(b'\n');
-        write_durably(folder, FILE, &text, 0o600).map_err(failed)?;
+        write_durably(directory, FILE, &text, 0o600).map_err(failed)?;
         Ok(Self {
             incarnation,
             key: SigningKey::from(seed),
@@ -155,13 +157,13 @@ impl Superblock {
     }
 
     /// Reads and validates the superblock in a directory.
-    pub fn load(folder: &Path) -> Result<Self, FormatError> {
-        let path = folder.join(FILE);
+    pub fn load(directory: &Path) -> Result<Self, FormatError> {
+        let path = directory.join(FILE);
         let shown = path.display().to_string();
         let text = match fs::read(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(FormatError::NotFormatted(folder.display().to_string()));
+                return Err(FormatError::NotFormatted(directory.display().to_string()));
             }
             Err(source) => {
                 return Err(FormatError::Io {
@@ -175,7 +177,8 @@ impl Superblock {
             path: shown.clone(),
             why,
         };
-        let on_disk: OnDisk = serde_json::from_slice(&text).map_err(|e| damaged(e.to_string()))?;
+        let on_disk: SuperblockFile =
+            serde_json::from_slice(&text).map_err(|e| damaged(e.to_string()))?;
         if on_disk.version > VERSION {
             let found = on_disk.version;
             return Err(damaged(format!(
@@ -193,7 +196,7 @@ impl Superblock {
 
         let seed: [u8; 32] = parse_hex(&on_disk.signing_key)
             .ok_or_else(|| damaged("the signing key is malformed".into()))?;
-        if on_disk.check != OnDisk::check(&on_disk.incarnation, &seed) {
+        if on_disk.check != SuperblockFile::checksum(&on_disk.incarnation, &seed) {
             return Err(damaged("its checksum does not match".into()));
         }
         Ok(Self {
@@ -208,32 +211,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_format_that_was_cut_short_is_begun_again_and_a_foreign_folder_is_never_formatted() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::create_dir(folder.path().join("lost+found")).unwrap();
+    fn format_accepts_leftovers_but_not_foreign_files() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::create_dir(directory.path().join("lost+found")).unwrap();
         for left in ["", "{\"version\":1,\"incarn"] {
-            fs::write(folder.path().join(UNFINISHED), left).unwrap();
+            fs::write(directory.path().join(UNFINISHED), left).unwrap();
             assert!(matches!(
-                Superblock::load(folder.path()),
+                Superblock::load(directory.path()),
                 Err(FormatError::NotFormatted(_))
             ));
 
-            let made = Superblock::format(folder.path()).unwrap();
+            let made = Superblock::format(directory.path()).unwrap();
             assert_eq!(
-                Superblock::load(folder.path()).unwrap().incarnation,
+                Superblock::load(directory.path()).unwrap().incarnation,
                 made.incarnation
             );
             assert!(matches!(
-                Superblock::format(folder.path()),
+                Superblock::format(directory.path()),
                 Err(FormatError::NotEmpty(_))
             ));
-            fs::remove_file(folder.path().join(FILE)).unwrap();
+            fs::remove_file(directory.path().join(FILE)).unwrap();
         }
 
-        fs::write(folder.path().join(UNFINISHED), "").unwrap();
-        fs::write(folder.path().join("thesis.txt"), "mine").unwrap();
+        fs::write(directory.path().join(UNFINISHED), "").unwrap();
+        fs::write(directory.path().join("thesis.txt"), "mine").unwrap();
         assert!(matches!(
-            Superblock::format(folder.path()),
+            Superblock::format(directory.path()),
             Err(FormatError::NotEmpty(_))
         ));
 

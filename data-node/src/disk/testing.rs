@@ -51,7 +51,7 @@ fn record(kind: u8, meta: Vec<u8>, payload: Vec<u8>) -> Record {
 }
 
 /// Returns a simulated disk with some pieces, a stamp, a compaction copy and a tombstone.
-fn written() -> Arc<SimDisk> {
+fn populated_disk() -> Arc<SimDisk> {
     let disk = Arc::new(SimDisk::new());
     let Ok(journal) = Journal::open(disk.clone(), options(), |_| Ok(())) else {
         return disk;
@@ -79,7 +79,7 @@ fn written() -> Arc<SimDisk> {
 }
 
 /// Replays the journal into a new index. Returns the indexed pieces, or `None` if the journal is rejected.
-fn started(disk: Arc<SimDisk>) -> Option<Vec<String>> {
+fn replayed_pieces(disk: Arc<SimDisk>) -> Option<Vec<String>> {
     let (mut index, covered) = Index::load(Arc::new(MemoryStore::default())).ok()?;
     let journal = replay(disk, options(), &mut index, covered, &DiskStats::default()).ok()?;
     drop(journal);
@@ -88,14 +88,14 @@ fn started(disk: Arc<SimDisk>) -> Option<Vec<String>> {
     let pieces = reader.pieces(None, usize::MAX).unwrap_or_default();
     let shown = pieces
         .iter()
-        .map(|key| format!("{key:?} {:?}", reader.held(key).ok().flatten()));
+        .map(|key| format!("{key:?} {:?}", reader.entry(key).ok().flatten()));
     Some(shown.collect())
 }
 
 /// Overwrites a segment with `junk` at offset `at`, then replays it twice. Asserts that both replays give the
 /// same result.
 pub fn scan_any_segment(at: u16, junk: &[u8]) {
-    let disk = written();
+    let disk = populated_disk();
     let at = u64::from(at) % SEGMENT;
     let junk = &junk[..junk.len().min((SEGMENT - at) as usize)];
     if let Ok(file) = disk.open("0000000000.seg") {
@@ -104,8 +104,8 @@ pub fn scan_any_segment(at: u16, junk: &[u8]) {
             .and_then(|()| file.sync_all());
     }
 
-    let first = started(disk.clone());
-    let second = started(disk);
+    let first = replayed_pieces(disk.clone());
+    let second = replayed_pieces(disk);
     assert_eq!(first, second, "the second replay gave a different result");
     if junk.is_empty() {
         // Chunk 1 has a tombstone; the others are there.

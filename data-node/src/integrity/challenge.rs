@@ -10,7 +10,7 @@ use wmall_proto::challenge::{Challenge, ChallengeAnswer};
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ErrorCode, RpcError};
 
-use crate::disk::{DiskStore, MAX_RELOCATION_RETRIES, starved};
+use crate::disk::{DiskStore, MAX_RELOCATION_RETRIES, out_of_resources};
 
 /// Builds the response to a challenge. Blocking.
 pub(crate) fn answer(
@@ -28,7 +28,7 @@ pub(crate) fn answer(
         ))
     };
 
-    let mut before = None;
+    let mut failed_at = None;
     for _ in 0..MAX_RELOCATION_RETRIES {
         let located = disk.locate(&key)?.ok_or_else(missing)?;
         // A replica is valid for any slot, and is kept when its disk changes slots. A shard must match.
@@ -40,7 +40,7 @@ pub(crate) fn answer(
         if let Err(error) = &piece
             && IoFault::of(error) == IoFault::Process
         {
-            return Err(starved(error));
+            return Err(out_of_resources(error));
         }
 
         let good = piece
@@ -65,10 +65,10 @@ pub(crate) fn answer(
         }
 
         // Two failures at the same position mean that the piece is corrupt and was not just moved.
-        if before == Some(located.position) {
+        if failed_at == Some(located.position) {
             break;
         }
-        before = Some(located.position);
+        failed_at = Some(located.position);
     }
 
     let reason = format!(

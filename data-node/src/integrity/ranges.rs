@@ -32,27 +32,27 @@ use crate::topology_cache::TopologyCache;
 /// usually few differ.
 const MAX_RANGE_REQUESTS: usize = 512;
 /// In the startup pass, the pause after a placement group is this multiple of the time it took, and at least
-/// `LEAST_REST`. A thousand groups then take a few minutes, without overloading the metadata nodes.
-const REST_FACTOR: u32 = 4;
-const LEAST_REST: Duration = Duration::from_millis(50);
+/// `MIN_PAUSE`. A thousand groups then take a few minutes, without overloading the metadata nodes.
+const PAUSE_FACTOR: u32 = 4;
+const MIN_PAUSE: Duration = Duration::from_millis(50);
 /// Retry delay while the disk catches up with the commit feed, or while a placement group is changing.
-const SETTLING: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Maximum number of attempts per placement group in the startup pass. A group that keeps changing is left to
 /// the periodic comparison.
 const MAX_TRIES: u32 = 5;
 
 /// Background service that compares each disk's placement groups with the metadata.
-pub(crate) struct Ranges {
+pub(crate) struct RangeComparer {
     pub(crate) metadata: Arc<Members>,
     pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
     pub(crate) map: Arc<TopologyCache>,
     /// Interval between two placement group comparisons on a disk.
-    pub(crate) every: Duration,
+    pub(crate) interval: Duration,
 }
 
 /// Outcome of comparing a placement group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Compared {
+enum ComparisonOutcome {
     /// The comparison completed.
     Checked,
     /// The group changed during the comparison.
@@ -62,40 +62,40 @@ enum Compared {
 }
 
 /// A placement group's chunk id range, and the disk's slot in that group.
-type Group = (Range, u8);
+type GroupSlot = (Range, u8);
 
 /// Queue of the startup pass: the placement groups still to compare, each with its number of attempts.
 #[derive(Debug)]
-struct Pass(VecDeque<(Group, u32)>);
+struct StartupPass(VecDeque<(GroupSlot, u32)>);
 
-impl Pass {
+impl StartupPass {
     /// Queues the disk's placement groups, most recently changed replica sets first.
     fn new(topology: &Topology, disk: DiskId) -> Self {
-        let mut groups: Vec<(u64, Group)> = groups_of(topology, disk).collect();
+        let mut groups: Vec<(u64, GroupSlot)> = groups_of(topology, disk).collect();
         groups.sort_by_key(|(version, _)| std::cmp::Reverse(*version));
         Self(groups.into_iter().map(|(_, group)| (group, 0)).collect())
     }
 
     /// Returns the next group to compare, or `None` when the pass is complete.
-    fn next(&self) -> Option<&Group> {
+    fn next(&self) -> Option<&GroupSlot> {
         self.0.front().map(|(group, _)| group)
     }
 
     /// Records the outcome for the current group. A group that changed moves to the back of the queue.
-    fn record(&mut self, compared: Compared) {
-        if compared == Compared::Unready {
+    fn record(&mut self, compared: ComparisonOutcome) {
+        if compared == ComparisonOutcome::Unready {
             return;
         }
         let Some((group, tries)) = self.0.pop_front() else {
             return;
         };
-        if compared == Compared::NotNow && tries + 1 < MAX_TRIES {
+        if compared == ComparisonOutcome::NotNow && tries + 1 < MAX_TRIES {
             self.0.push_back((group, tries + 1));
         }
     }
 }
 
-impl Ranges {
+impl RangeComparer {
     /// Runs until shutdown is requested.
     pub(crate) async fn run(self, shutdown: Shutdown) {
         if !crate::disk::is_honest() {
@@ -123,7 +123,7 @@ impl Ranges {
 
         let mut at: Option<Range> = None;
         loop {
-            tokio::time::sleep(self.every).await;
+            tokio::time::sleep(self.interval).await;
             let Some(id) = disk.id().filter(|_| !disk.usage().failed) else {
                 continue;
             };
@@ -133,7 +133,7 @@ impl Ranges {
             };
 
             at = Some(range.clone());
-            if let Err(error) = self.compare(disk, (id, slot), range).await {
+            if let Err(error) = self.compare(disk, id, slot, range).await {
                 tracing::debug!(
                     name: "a_group_was_not_compared",
                     %error, disk = %disk.name,
@@ -153,17 +153,17 @@ impl Ranges {
                 .filter(|_| self.map.version() > 0 && disk.feed_position().is_some())
             {
                 Some(id) => break id,
-                None => tokio::time::sleep(SETTLING).await,
+                None => tokio::time::sleep(RETRY_DELAY).await,
             }
         };
 
-        let mut pass = Pass::new(&self.map.get().topology, id);
+        let mut pass = StartupPass::new(&self.map.get().topology, id);
         let begun = Instant::now();
         let groups = pass.0.len();
         while let Some((range, slot)) = pass.next().cloned().filter(|_| !disk.usage().failed) {
-            let asked = Instant::now();
+            let started = Instant::now();
             let compared = self
-                .compare(disk, (id, slot), range)
+                .compare(disk, id, slot, range)
                 .await
                 .unwrap_or_else(|error| {
                     tracing::debug!(
@@ -171,15 +171,15 @@ impl Ranges {
                         %error, disk = %disk.name,
                         "failed to compare a placement group with the metadata"
                     );
-                    Compared::Unready
+                    ComparisonOutcome::Unready
                 });
 
             pass.record(compared);
-            let rest = match compared {
-                Compared::Checked => (asked.elapsed() * REST_FACTOR).max(LEAST_REST),
-                Compared::NotNow | Compared::Unready => SETTLING,
+            let pause = match compared {
+                ComparisonOutcome::Checked => (started.elapsed() * PAUSE_FACTOR).max(MIN_PAUSE),
+                ComparisonOutcome::NotNow | ComparisonOutcome::Unready => RETRY_DELAY,
             };
-            tokio::time::sleep(rest.min(self.every)).await;
+            tokio::time::sleep(pause.min(self.interval)).await;
         }
 
         tracing::info!(
@@ -193,20 +193,21 @@ impl Ranges {
     async fn compare(
         &self,
         disk: &Arc<DiskStore>,
-        (id, slot): (DiskId, u8),
+        id: DiskId,
+        slot: u8,
         whole: Range,
-    ) -> Result<Compared, RpcError> {
+    ) -> Result<ComparisonOutcome, RpcError> {
         let mut open = vec![whole];
-        let mut outcome = Compared::Checked;
+        let mut outcome = ComparisonOutcome::Checked;
         for _ in 0..MAX_RANGE_REQUESTS {
             let Some(range) = open.pop() else {
                 return Ok(outcome);
             };
-            let Some((claim, live)) = take(disk, (id, slot), &range).await? else {
+            let Some((claim, live)) = fingerprint_range(disk, id, slot, &range).await? else {
                 return Ok(if disk.feed_position().is_some() {
-                    Compared::NotNow
+                    ComparisonOutcome::NotNow
                 } else {
-                    Compared::Unready
+                    ComparisonOutcome::Unready
                 });
             };
 
@@ -216,7 +217,7 @@ impl Ranges {
                 .await?
             {
                 Response::Range(RangeVerdict::Same) => {}
-                Response::Range(RangeVerdict::NotNow) => outcome = Compared::NotNow,
+                Response::Range(RangeVerdict::NotNow) => outcome = ComparisonOutcome::NotNow,
                 Response::Range(RangeVerdict::Differs) => {
                     let parts = range.cut();
                     // A range that cannot be split further is not requeued.
@@ -238,7 +239,7 @@ impl Ranges {
         Ok(if open.is_empty() {
             outcome
         } else {
-            Compared::NotNow
+            ComparisonOutcome::NotNow
         })
     }
 
@@ -304,14 +305,15 @@ impl Ranges {
 
 /// Computes a disk's fingerprint of a range at its current feed position, and returns it with the live
 /// chunks. Returns `None` if the position is unknown or changed during the scan.
-async fn take(
+async fn fingerprint_range(
     disk: &Arc<DiskStore>,
-    (id, slot): (DiskId, u8),
+    id: DiskId,
+    slot: u8,
     range: &Range,
 ) -> Result<Option<(RangeClaim, BTreeSet<wmall_proto::ChunkId>)>, RpcError> {
     let store = disk.clone();
     let range = range.clone();
-    let taking = move || {
+    let scanning = move || {
         let before = store.feed_position();
         let live = store
             .live_between(range.pool, (range.low, range.high), slot)
@@ -334,14 +336,14 @@ async fn take(
         )))
     };
 
-    wmall_tasks::blocking(taking)
+    wmall_tasks::blocking(scanning)
         .await
         .map_err(RpcError::internal)?
 }
 
 /// Returns the placement groups in which `disk` has a clean (not dirty) slot, each with its replica set
 /// version.
-fn groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, Group)> {
+fn groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, GroupSlot)> {
     topology.pools.iter().flat_map(move |(&pool, table)| {
         let bits = table.pool.pg_bits;
         table
@@ -357,7 +359,7 @@ fn groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, Gr
 }
 
 /// Returns the disk's next placement group after `after`, wrapping around at the end.
-fn next_group(topology: &Topology, disk: DiskId, after: Option<&Range>) -> Option<Group> {
+fn next_group(topology: &Topology, disk: DiskId, after: Option<&Range>) -> Option<GroupSlot> {
     let mut first = None;
     for (_, group) in groups_of(topology, disk) {
         if after.is_none_or(|a| (group.0.pool, group.0.low) > (a.pool, a.low)) {
@@ -410,21 +412,21 @@ mod tests {
     }
 
     /// Returns a placement group's number.
-    fn number(group: &Group) -> u8 {
+    fn number(group: &GroupSlot) -> u8 {
         group.0.low.0[0] >> 6
     }
 
     #[test]
-    fn after_a_start_all_groups_are_compared_and_the_moved_ones_first() {
-        let mut pass = Pass::new(&topology(), DiskId(1));
+    fn startup_pass_compares_newest_replica_sets_first() {
+        let mut pass = StartupPass::new(&topology(), DiskId(1));
         let mut seen = Vec::new();
         while let Some(group) = pass.next() {
             seen.push(number(group));
-            pass.record(Compared::Checked);
+            pass.record(ComparisonOutcome::Checked);
         }
         assert_eq!(seen, [2, 0]);
 
-        let third: Vec<u8> = Pass::new(&topology(), DiskId(3))
+        let third: Vec<u8> = StartupPass::new(&topology(), DiskId(3))
             .0
             .iter()
             .map(|(g, _)| number(g))
@@ -433,17 +435,17 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_changes_comes_again_and_not_for_ever() {
-        let mut pass = Pass::new(&topology(), DiskId(1));
+    fn changing_group_is_retried_up_to_a_limit() {
+        let mut pass = StartupPass::new(&topology(), DiskId(1));
         let mut seen = Vec::new();
-        pass.record(Compared::Unready);
+        pass.record(ComparisonOutcome::Unready);
         while let Some(group) = pass.next() {
             let number = number(group);
             seen.push(number);
             pass.record(if number == 2 {
-                Compared::NotNow
+                ComparisonOutcome::NotNow
             } else {
-                Compared::Checked
+                ComparisonOutcome::Checked
             });
         }
         assert_eq!(

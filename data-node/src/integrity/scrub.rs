@@ -21,7 +21,7 @@ use wmall_runtime::clock::now_ms;
 use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 
-use crate::disk::{DiskStore, Look};
+use crate::disk::{DiskStore, Verification};
 use crate::foreground::ForegroundLoad;
 use crate::metrics::ScrubMetrics;
 
@@ -31,7 +31,7 @@ const PAGE: usize = 256;
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// Minimum age of an overdue pass. A pass is overdue once it has taken both this long and twice its target
 /// duration.
-const PATIENCE: Duration = Duration::from_secs(86_400);
+const MIN_OVERDUE_AGE: Duration = Duration::from_secs(86_400);
 /// Minimum duration of a pass, so that scrubbing an empty disk does not busy-loop.
 const SHORTEST_PASS: Duration = Duration::from_secs(1);
 const VERSION: u32 = 1;
@@ -40,7 +40,7 @@ const VERSION: u32 = 1;
 pub(crate) struct Scrubber {
     pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
     pub(crate) load: Arc<ForegroundLoad>,
-    pub(crate) pass: Duration,
+    pub(crate) pass_duration: Duration,
     pub(crate) metrics: ScrubMetrics,
 }
 
@@ -70,37 +70,41 @@ impl Scrubber {
 
     async fn scrub(&self, disk: &Arc<DiskStore>, shutdown: &Shutdown) {
         let _frame = Frame::enter("scrub");
-        let path = place_file(&disk.config.path);
-        let mut place = load(&path);
+        let path = cursor_path(&disk.config.path);
+        let mut cursor = load(&path);
 
         while !shutdown.is_requested() {
-            self.metrics.pass(&disk.name, place.begun_ms, now_ms());
+            self.metrics
+                .record_pass_start(&disk.name, cursor.begun_ms, now_ms());
             let begun = Instant::now();
             let task = wmall_traces::task("scrub", Some(&disk.name), None);
-            let found = self.page(disk, &mut place, shutdown).instrument(task).await;
-            let wait = match found {
+            let has_more = self
+                .scrub_page(disk, &mut cursor, shutdown)
+                .instrument(task)
+                .await;
+            let wait = match has_more {
                 Some(true) => {
-                    save(&path, &place);
+                    save(&path, &cursor);
                     Duration::ZERO
                 }
                 Some(false) => {
-                    let age = Duration::from_millis(now_ms().saturating_sub(place.begun_ms));
-                    let left = self.pass.max(SHORTEST_PASS).saturating_sub(age);
+                    let age = Duration::from_millis(now_ms().saturating_sub(cursor.begun_ms));
+                    let left = self.pass_duration.max(SHORTEST_PASS).saturating_sub(age);
                     tracing::debug!(name: "a_scrub_has_ended", disk = %disk.name, "finished a scrub pass");
                     self.metrics.passes.inc();
-                    place = ScrubCursor {
+                    cursor = ScrubCursor {
                         version: VERSION,
                         begun_ms: now_ms() + left.as_millis() as u64,
                         after: None,
                     };
-                    save(&path, &place);
+                    save(&path, &cursor);
                     left
                 }
-                None => LONGEST_PAUSE.min(self.pass).max(SHORTEST_PASS),
+                None => LONGEST_PAUSE.min(self.pass_duration).max(SHORTEST_PASS),
             };
 
             disk.scrub_late_ms
-                .store(self.late_ms(place.begun_ms), Ordering::Relaxed);
+                .store(self.late_ms(cursor.begun_ms), Ordering::Relaxed);
             tracing::trace!(took = ?begun.elapsed(), "scrubbed a page of pieces");
             shutdown.or(tokio::time::sleep(wait)).await;
         }
@@ -108,20 +112,20 @@ impl Scrubber {
 
     /// Returns the milliseconds by which a pass that started at `begun_ms` is overdue.
     fn late_ms(&self, begun_ms: u64) -> u64 {
-        let patience = (2 * self.pass).max(PATIENCE).as_millis() as u64;
-        now_ms().saturating_sub(begun_ms).saturating_sub(patience)
+        let allowed_ms = (2 * self.pass_duration).max(MIN_OVERDUE_AGE).as_millis() as u64;
+        now_ms().saturating_sub(begun_ms).saturating_sub(allowed_ms)
     }
 
     /// Scrubs the next page of pieces. Returns whether the pass has more pages, or `None` on an error such as
     /// an unreadable index.
-    async fn page(
+    async fn scrub_page(
         &self,
         disk: &Arc<DiskStore>,
-        place: &mut ScrubCursor,
+        cursor: &mut ScrubCursor,
         shutdown: &Shutdown,
     ) -> Option<bool> {
         let _frame = Frame::enter("reading pieces");
-        let after = place.after.map(|(pool, chunk)| PoolChunk {
+        let after = cursor.after.map(|(pool, chunk)| PoolChunk {
             pool: PoolId(pool),
             chunk,
         });
@@ -129,21 +133,21 @@ impl Scrubber {
 
         // Spread the pieces evenly over the target duration of the pass.
         let all = disk.usage().pieces.max(1);
-        let share = self.pass.div_f64(all as f64).min(LONGEST_PAUSE);
+        let time_per_piece = self.pass_duration.div_f64(all as f64).min(LONGEST_PAUSE);
         for key in &keys {
             let store = disk.clone();
             let key = *key;
             let begun = Instant::now();
-            let looked = wmall_tasks::blocking(move || store.look_cold(&key)).await;
-            match looked {
-                Ok(Ok(Look::Bad(at))) => {
+            let outcome = wmall_tasks::blocking(move || store.verify_cold(&key)).await;
+            match outcome {
+                Ok(Ok(Verification::Bad(at))) => {
                     tracing::error!(
                         name: "a_scrub_found_a_rotten_piece",
                         disk = %disk.name, chunk = %key.chunk,
                         "scrub found a corrupt piece"
                     );
                     self.metrics.bad.inc();
-                    disk.found_bad(key, at);
+                    disk.handle_bad_piece(key, at);
                 }
                 // A piece that was deleted meanwhile is not an error.
                 Ok(Ok(_)) => {
@@ -156,11 +160,13 @@ impl Scrubber {
                 Ok(Err(_)) | Err(_) => return None,
             }
 
-            place.after = Some((key.pool.0, key.chunk));
+            cursor.after = Some((key.pool.0, key.chunk));
             let now = Instant::now();
             let took = now - begun;
-            let rest = share.saturating_sub(took).max(self.load.rest(took, now));
-            shutdown.or(tokio::time::sleep(rest)).await;
+            let pause = time_per_piece
+                .saturating_sub(took)
+                .max(self.load.throttle_pause(took, now));
+            shutdown.or(tokio::time::sleep(pause)).await;
             if shutdown.is_requested() {
                 return Some(true);
             }
@@ -170,8 +176,8 @@ impl Scrubber {
     }
 }
 
-fn place_file(folder: &Path) -> PathBuf {
-    folder.join("scrub.json")
+fn cursor_path(directory: &Path) -> PathBuf {
+    directory.join("scrub.json")
 }
 
 /// Loads the scrub cursor. If the file is missing or invalid, starts a new pass.
@@ -184,14 +190,14 @@ fn load(path: &Path) -> ScrubCursor {
         begun_ms: now_ms(),
         after: None,
     };
-    read.filter(|place| place.version == VERSION)
+    read.filter(|cursor| cursor.version == VERSION)
         .unwrap_or(fresh)
 }
 
 /// Saves the scrub cursor without syncing it; losing it only repeats work.
-fn save(path: &Path, place: &ScrubCursor) {
+fn save(path: &Path, cursor: &ScrubCursor) {
     let temporary = path.with_extension("new");
-    let written = serde_json::to_vec(place).map_err(std::io::Error::other);
+    let written = serde_json::to_vec(cursor).map_err(std::io::Error::other);
     let written = written.and_then(|bytes| std::fs::write(&temporary, bytes));
     if let Err(error) = written.and_then(|()| std::fs::rename(&temporary, path)) {
         tracing::warn!(
@@ -208,15 +214,15 @@ mod tests {
 
     #[test]
     fn cursor_round_trips_and_a_damaged_one_restarts_the_pass() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = place_file(folder.path());
-        let place = ScrubCursor {
+        let directory = tempfile::tempdir().unwrap();
+        let path = cursor_path(directory.path());
+        let cursor = ScrubCursor {
             version: VERSION,
             begun_ms: 77,
             after: Some((3, ChunkId::of(b"x"))),
         };
-        save(&path, &place);
-        assert_eq!(load(&path), place);
+        save(&path, &cursor);
+        assert_eq!(load(&path), cursor);
 
         for bad in [
             &b"{"[..],

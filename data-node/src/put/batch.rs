@@ -19,9 +19,9 @@ use wmall_transport::progress::{self, Progress};
 use wmall_transport::{Body, Endpoint, Holder, Target};
 
 use super::{
-    PutHandler, RECEIVE_TIMEOUT, check_form, check_sender, conclude, cut, expected_digest,
-    hash_mismatch, header_of, is_encoded_here, memory_needed, placement, read_body,
-    receipts_wanted, write,
+    PutHandler, RECEIVE_TIMEOUT, check_form, check_sender, conclude, encode_shards,
+    expected_digest, hash_mismatch, header_of, is_encoded_here, memory_needed, placement,
+    read_body, receipts_wanted, write,
 };
 use crate::disk::{DiskStore, NewPiece, ShardSignature};
 use crate::relay::{RELAY_TIMEOUT, local_timeout};
@@ -30,21 +30,21 @@ use crate::topology_cache::TopologyView;
 /// Identifies a piece of the batch: the index of its chunk, and its slot.
 type PieceId = (usize, u8);
 /// The results of one local write or one relay.
-type Results = Vec<(PieceId, Result<SignedReceipt, RpcError>)>;
+type PieceResults = Vec<(PieceId, Result<SignedReceipt, RpcError>)>;
 /// The pieces for one disk or node.
 type Pieces<T> = Vec<(PieceId, T)>;
 
 /// The pieces of a batch, grouped by where they are stored.
 #[derive(Default)]
-struct Plan {
+struct BatchPlan {
     local: BTreeMap<Option<DiskId>, (Arc<DiskStore>, Pieces<NewPiece>)>,
     relays: BTreeMap<NodeName, (Target, Pieces<(PutRequest, Bytes)>)>,
 }
 
 /// The progress of one accepted chunk.
-struct Item {
+struct ChunkProgress {
     own_slot: u8,
-    wanted: usize,
+    receipts_wanted: usize,
     outcome: PutOutcome,
 }
 
@@ -68,10 +68,10 @@ impl PutHandler {
             .await
             .unwrap_or_else(|_| self.map.get());
 
-        let room = if holder.role == Role::Data {
-            &self.relay_room
+        let budget = if holder.role == Role::Data {
+            &self.relay_budget
         } else {
-            &self.room
+            &self.client_budget
         };
         let needs = requests
             .iter()
@@ -80,7 +80,7 @@ impl PutHandler {
                 Err(_) => request.length.into(),
             });
         let memory = needs.sum();
-        let reservation = room.begin(holder, memory).await?;
+        let reservation = budget.begin(holder, memory).await?;
 
         let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the batch");
         let receiving = progress::timeout(
@@ -88,14 +88,14 @@ impl PutHandler {
             read_body(body, total, &reservation, |_| {}),
         );
         let mut data = Bytes::from(receiving.await.map_err(late)??.concat());
-        reservation.reach(memory).await;
+        reservation.grow_to(memory).await;
         reservation.stop_growing();
 
-        let mut plan = Plan::default();
+        let mut plan = BatchPlan::default();
         let mut items = Vec::with_capacity(requests.len());
         for (index, request) in requests.iter().enumerate() {
             let bytes = data.split_to(request.length as usize);
-            items.push(self.plan_chunk(&mut plan, &known, holder.role, (index, request), bytes));
+            items.push(self.plan_chunk(&mut plan, &known, holder.role, index, request, bytes));
         }
 
         let mut running = JoinSet::new();
@@ -137,12 +137,13 @@ impl PutHandler {
     /// Validates one chunk as a single put would, and adds its pieces to the plan.
     fn plan_chunk(
         &self,
-        plan: &mut Plan,
+        plan: &mut BatchPlan,
         known: &TopologyView,
         from: Role,
-        (index, request): (usize, &PutRequest),
+        index: usize,
+        request: &PutRequest,
         bytes: Bytes,
-    ) -> Result<Item, RpcError> {
+    ) -> Result<ChunkProgress, RpcError> {
         check_sender(from, request)?;
         check_limit("bytes per chunk", bytes.len(), MAX_PIECE_BYTES)?;
         let (row, scheme) = placement(known, request)?;
@@ -152,9 +153,9 @@ impl PutHandler {
             return Err(hash_mismatch());
         }
 
-        let cuts = is_encoded_here(request, scheme);
-        let (encoded, shards) = match cuts {
-            true => cut(scheme, std::slice::from_ref(&bytes))?,
+        let encodes = is_encoded_here(request, scheme);
+        let (encoded, shards) = match encodes {
+            true => encode_shards(scheme, std::slice::from_ref(&bytes))?,
             false => Default::default(),
         };
         let piece_of = |slot: u8| match encoded.get(usize::from(slot)) {
@@ -203,22 +204,22 @@ impl PutHandler {
             receipts: Vec::new(),
             failures,
         };
-        Ok(Item {
+        Ok(ChunkProgress {
             own_slot: request.slot,
-            wanted: receipts_wanted(request, scheme),
+            receipts_wanted: receipts_wanted(request, scheme),
             outcome,
         })
     }
 }
 
 /// Writes the new pieces with one append. A piece that the disk already stores takes the path of a single put.
-async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> Results {
-    let mut writing = Vec::new();
+async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> PieceResults {
+    let mut write_guards = Vec::new();
     let is_new = |(_, piece): &(PieceId, NewPiece)| {
         let begun = disk
             .shards_in_flight
             .begin(&piece.header)
-            .map(|guard| writing.push(guard));
+            .map(|guard| write_guards.push(guard));
         begun.is_ok() && matches!(disk.locate(&piece.header.key()), Ok(None))
     };
     let (new, stored): (Vec<_>, Vec<_>) = pieces.into_iter().partition(is_new);
@@ -252,7 +253,7 @@ async fn relay(
     endpoint: &Endpoint,
     target: &Target,
     pieces: Pieces<(PutRequest, Bytes)>,
-) -> Results {
+) -> PieceResults {
     let (ids, (requests, bodies)): (Vec<_>, (Vec<_>, Vec<_>)) = pieces.into_iter().unzip();
     let calling = async {
         let mut call = endpoint
@@ -292,15 +293,15 @@ async fn relay(
     }
 }
 
-fn all_failed(ids: Vec<PieceId>, error: &RpcError) -> Results {
+fn all_failed(ids: Vec<PieceId>, error: &RpcError) -> PieceResults {
     ids.into_iter().map(|id| (id, Err(error.clone()))).collect()
 }
 
 /// Records results until all writes and relays have finished, or until every chunk has the receipts that it
 /// needs and the grace period for the rest has expired. Late writes continue in the background.
 async fn collect_receipts(
-    mut running: JoinSet<Results>,
-    items: &mut [Result<Item, RpcError>],
+    mut running: JoinSet<PieceResults>,
+    items: &mut [Result<ChunkProgress, RpcError>],
     relayed: &Progress,
     grace: Duration,
 ) {
@@ -308,7 +309,7 @@ async fn collect_receipts(
         let joined = if items
             .iter()
             .flatten()
-            .all(|item| item.outcome.receipts.len() >= item.wanted)
+            .all(|item| item.outcome.receipts.len() >= item.receipts_wanted)
         {
             relayed
                 .timeout(grace, running.join_next())
@@ -323,7 +324,7 @@ async fn collect_receipts(
         };
 
         for ((index, slot), result) in results.unwrap_or_default() {
-            let Some(Ok(Item { outcome, .. })) = items.get_mut(index) else {
+            let Some(Ok(ChunkProgress { outcome, .. })) = items.get_mut(index) else {
                 continue;
             };
             match result {

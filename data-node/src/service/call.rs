@@ -5,7 +5,7 @@ use wmall_proto::rpc::{DataRequest, MetadataRequest, Request};
 
 /// The read grants or the proof of possession that a caller presents with a request.
 #[derive(Default)]
-pub(super) struct Shown {
+pub(super) struct AccessProofs {
     /// One pass per chunk of the request.
     pub(super) passes: Vec<Pass>,
     /// For a claim, the proof that the caller has the piece.
@@ -13,25 +13,25 @@ pub(super) struct Shown {
 }
 
 /// A request without its wrapper.
-pub(super) enum Call {
-    Data(DataRequest, Shown),
+pub(super) enum UnwrappedRequest {
+    Data(DataRequest, AccessProofs),
     Other(MetadataRequest),
 }
 
-impl Call {
+impl UnwrappedRequest {
     pub(super) fn of(request: Request) -> Self {
         match request {
-            Request::Data(request) => Self::Data(request, Shown::default()),
+            Request::Data(request) => Self::Data(request, AccessProofs::default()),
             Request::Granted(passes, request) => Self::Data(
                 request,
-                Shown {
+                AccessProofs {
                     passes,
                     possession: None,
                 },
             ),
             Request::Proven(proof, claim) => Self::Data(
                 DataRequest::ClaimPiece(claim),
-                Shown {
+                AccessProofs {
                     passes: Vec::new(),
                     possession: Some(proof),
                 },

@@ -7,8 +7,8 @@ use wmall_proto::rpc::{DataRequest, PutRequest};
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_transport::Holder;
 
-use super::call::Shown;
-use super::{Service, turn};
+use super::call::AccessProofs;
+use super::{Service, acquire_permit};
 
 impl Service {
     /// Checks that the caller has a valid grant for each chunk of the request, if grants are
@@ -17,7 +17,7 @@ impl Service {
         &self,
         caller: &Holder,
         request: &DataRequest,
-        shown: &Shown,
+        proofs: &AccessProofs,
     ) -> Result<(), RpcError> {
         let chunks = match request {
             _ if !needs_grant(caller.role) => return Ok(()),
@@ -29,7 +29,7 @@ impl Service {
             DataRequest::CheckPiece(check) => vec![check.chunk],
             DataRequest::Attest(attest) => vec![attest.chunk],
             DataRequest::ClaimPiece(claim) => {
-                return self.admit_claim(caller, claim, shown.possession).await;
+                return self.admit_claim(caller, claim, proofs.possession).await;
             }
             // The sender of a put already has the bytes. The role table denies `Challenge` and
             // `ListPieces` to users.
@@ -41,7 +41,7 @@ impl Service {
             }
         };
 
-        let epoch = shown
+        let epoch = proofs
             .passes
             .iter()
             .map(|pass| pass.epoch)
@@ -51,7 +51,7 @@ impl Service {
             return Ok(());
         };
 
-        if shown.passes.len() != chunks.len() {
+        if proofs.passes.len() != chunks.len() {
             return Err(RpcError::new(
                 ErrorCode::Denied,
                 "this cluster serves users only with a read grant",
@@ -60,7 +60,7 @@ impl Service {
         }
 
         let now_ms = self.puts.now_ms();
-        shown
+        proofs
             .passes
             .iter()
             .zip(&chunks)
@@ -99,10 +99,10 @@ impl Service {
         };
         let proof = proof.ok_or_else(denied)?;
 
-        let turn = turn(&self.rooms.checks, caller).await?;
+        let permit = acquire_permit(&self.limits.checks, caller).await?;
         let caller = caller.clone();
         let is_proven = wmall_tasks::blocking(move || {
-            let _turn = turn;
+            let _permit = permit;
             disk.read(&piece, 0, piece.length as usize)
                 .is_ok_and(|bytes| possession(&caller, &bytes) == proof)
         });

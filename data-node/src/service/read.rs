@@ -13,8 +13,8 @@ use wmall_proto::rpc::{ReadRequest, Response};
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_transport::{Answers, Holder, Replier, Reservation};
 
-use super::{Service, turn};
-use crate::disk::{DiskStore, PieceLocation, starved};
+use super::{Service, acquire_permit};
+use crate::disk::{DiskStore, PieceLocation, out_of_resources};
 use crate::read_buffers::CACHED_PART;
 
 /// Bytes per disk read when streaming a piece.
@@ -23,7 +23,7 @@ const READ_PART: usize = 1 << 20;
 const BATCH_READS: usize = 4;
 
 /// The stored piece that a request asks for, and the byte range to send.
-struct Found {
+struct PieceRange {
     key: PoolChunk,
     disk: Arc<DiskStore>,
     located: PieceLocation,
@@ -31,19 +31,19 @@ struct Found {
     end: u32,
 }
 
-impl Found {
+impl PieceRange {
     fn length(&self) -> usize {
         (self.end - self.start) as usize
     }
 }
 
 impl Service {
-    fn find_range(&self, holder: &Holder, request: &ReadRequest) -> Result<Found, RpcError> {
+    fn find_range(&self, holder: &Holder, request: &ReadRequest) -> Result<PieceRange, RpcError> {
         let key = PoolChunk {
             pool: request.pool,
             chunk: request.chunk,
         };
-        self.deny(&key)?;
+        self.withhold_if_injected(&key)?;
 
         let found = self.find(&key, request.disk, request.slot)?;
         let missing = || {
@@ -60,7 +60,7 @@ impl Service {
             RpcError::new(ErrorCode::RangeOutOfBounds, reason)
         })?;
 
-        Ok(Found {
+        Ok(PieceRange {
             key,
             disk,
             located,
@@ -119,8 +119,8 @@ impl Service {
             let found = self.find_range(holder, request)?;
             check_limit("bytes per piece", found.length(), MAX_PIECE_BYTES).map(|()| found)
         };
-        let found: Vec<Result<Found, RpcError>> = requests.iter().map(find).collect();
-        let total = found.iter().flatten().map(Found::length).sum();
+        let found: Vec<Result<PieceRange, RpcError>> = requests.iter().map(find).collect();
+        let total = found.iter().flatten().map(PieceRange::length).sum();
         check_limit("bytes", total, MAX_DATA_BYTES)?;
 
         // Reserve memory for the whole batch at once. Batches that each held a part while waiting
@@ -155,11 +155,11 @@ impl Service {
         holder: &Holder,
         request: ReadRequest,
     ) -> Result<Response, RpcError> {
-        let Found { disk, located, .. } = self.find_range(holder, &request)?;
-        let turn = turn(&self.rooms.reads, holder).await?;
+        let PieceRange { disk, located, .. } = self.find_range(holder, &request)?;
+        let permit = acquire_permit(&self.limits.reads, holder).await?;
 
         let proving = move || {
-            let _turn = turn;
+            let _permit = permit;
             let piece = disk
                 .read(&located, 0, located.length as usize)
                 .map_err(|error| {
@@ -174,8 +174,11 @@ impl Service {
                     "the offset is at the end of the piece",
                 )
             };
-            prove_slice(&to_send(piece.into()), request.offset / LEAF as u32)
-                .ok_or_else(past_the_end)
+            prove_slice(
+                &corrupt_if_injected(piece.into()),
+                request.offset / LEAF as u32,
+            )
+            .ok_or_else(past_the_end)
         };
 
         wmall_tasks::blocking(proving)
@@ -189,7 +192,7 @@ impl Service {
         &self,
         holder: &Holder,
         answers: &Answers,
-        found: &Found,
+        found: &PieceRange,
         at: u32,
     ) -> Result<Option<(Bytes, Reservation<Holder>)>, RpcError> {
         if at >= found.end {
@@ -208,11 +211,11 @@ impl Service {
     async fn read_bytes<R: Send + 'static>(
         &self,
         holder: &Holder,
-        found: &Found,
+        found: &PieceRange,
         at: u32,
         room: R,
     ) -> Result<(Bytes, R), RpcError> {
-        let &Found {
+        let &PieceRange {
             key,
             ref disk,
             located,
@@ -222,13 +225,13 @@ impl Service {
         let [cached, length] = [CACHED_PART, READ_PART].map(|part| part.min((end - at) as usize));
 
         // A page cache read needs a permit too, because a miss triggers kernel readahead.
-        let turn = turn(&self.rooms.reads, holder).await?;
+        let permit = acquire_permit(&self.limits.reads, holder).await?;
         if let Some(bytes) = self
-            .rooms
+            .limits
             .buffers
             .fill(cached, |buffer| disk.read_cached(&located, at, buffer))
         {
-            return Ok((to_send(bytes), room));
+            return Ok((corrupt_if_injected(bytes), room));
         }
 
         let store = disk.clone();
@@ -242,8 +245,8 @@ impl Service {
                     }
                     _ => Err(error),
                 });
-            drop(turn);
-            read.map(|bytes| (to_send(bytes.into()), room))
+            drop(permit);
+            read.map(|bytes| (corrupt_if_injected(bytes.into()), room))
         });
 
         let failed = |why: String| {
@@ -255,7 +258,7 @@ impl Service {
         let read = reading.await.map_err(|e| failed(e.to_string()))?;
         read.map_err(|error| {
             if IoFault::of(&error) == IoFault::Process {
-                return starved(&error);
+                return out_of_resources(&error);
             }
 
             tracing::error!(
@@ -270,7 +273,7 @@ impl Service {
 }
 
 /// Returns `bytes` unchanged, unless a test has injected the `wrong_bytes` fault.
-fn to_send(bytes: Bytes) -> Bytes {
+fn corrupt_if_injected(bytes: Bytes) -> Bytes {
     #[cfg(feature = "testing")]
     if crate::injected::active().wrong_bytes
         && let Some((first, rest)) = bytes.split_first()

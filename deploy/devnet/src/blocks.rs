@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_makes_the_same_bytes() {
+    fn same_seed_gives_same_bytes() {
         let make = |seed| {
             let mut out = Vec::new();
             write_file(&mut out, seed, 3_000_000).unwrap();

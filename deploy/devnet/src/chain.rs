@@ -25,12 +25,12 @@ use crate::state::NodeEntry;
 /// Polling interval while waiting for validators to start.
 const POLL: Duration = Duration::from_millis(50);
 /// Initial balance of the operator account, in units of the first asset.
-const UNITS: u64 = 1_000_000_000;
+const OPERATOR_BALANCE: u64 = 1_000_000_000;
 
 /// Removes the files of the channels that these nodes run. Channels that the user created are kept.
 pub(crate) fn remove_channels<'a>(layout: &Layout, nodes: impl Iterator<Item = &'a NodeName>) {
     for name in nodes.filter_map(|node| node.as_str().strip_suffix("-validator-1")) {
-        let genesis = layout.root().join(Chain(Some(name.into())).genesis());
+        let genesis = layout.root().join(DevnetChain(Some(name.into())).genesis());
         remove_caches(&genesis);
         let _ = std::fs::remove_dir_all(genesis);
         let _ = std::fs::remove_file(layout.channel(name));
@@ -51,26 +51,26 @@ pub(crate) fn remove_caches(genesis: &std::path::Path) {
 }
 
 /// The main chain, or a channel with its name.
-pub(crate) struct Chain(Option<String>);
+pub(crate) struct DevnetChain(Option<String>);
 
-impl Chain {
+impl DevnetChain {
     pub(crate) fn all(settings: &Settings) -> impl Iterator<Item = Self> + use<> {
         (0..=settings.channels)
             .map(|number| Self((number > 0).then(|| format!("channel-{number}"))))
     }
 
     /// Returns the prefix of the names of this chain's validators.
-    pub(crate) fn role(&self) -> String {
+    pub(crate) fn validator_prefix(&self) -> String {
         self.0
             .as_ref()
             .map_or("validator".into(), |name| format!("{name}-validator"))
     }
 
-    fn has(&self, node: &NodeName) -> bool {
+    fn has_validator(&self, node: &NodeName) -> bool {
         self.0
             .as_ref()
             .map_or(!node.as_str().starts_with("channel-"), |_| {
-                node.as_str().starts_with(&self.role())
+                node.as_str().starts_with(&self.validator_prefix())
             })
     }
 
@@ -94,7 +94,7 @@ impl Chain {
         nodes: &'a [NodePlan],
     ) -> impl Iterator<Item = (&'a NodePlan, SocketAddr)> {
         nodes.iter().filter_map(|node| match node.kind {
-            NodeKind::Validator { rpc } if self.has(&node.name) => Some((node, rpc)),
+            NodeKind::Validator { rpc } if self.has_validator(&node.name) => Some((node, rpc)),
             _ => None,
         })
     }
@@ -124,7 +124,7 @@ impl Chain {
 
 /// Returns the `[chain]` section of a dashboard or an explorer.
 pub(crate) fn chain_config(layout: &Layout, nodes: &[NodePlan]) -> Option<ChainConfig> {
-    Chain(None).config(layout, nodes, "../../", "auditor")
+    DevnetChain(None).config(layout, nodes, "../../", "auditor")
 }
 
 /// Creates each chain's genesis, and the key, directories and configuration of each validator. Returns the client's
@@ -132,9 +132,10 @@ pub(crate) fn chain_config(layout: &Layout, nodes: &[NodePlan]) -> Option<ChainC
 pub(crate) fn write_chain(
     layout: &Layout,
     nodes: &[NodePlan],
-    (settings, metadata): (&Settings, &[MetadataAddress]),
+    settings: &Settings,
+    metadata: &[MetadataAddress],
 ) -> Result<Option<ChainConfig>, DevnetError> {
-    let Some(chain_config) = Chain(None).config(layout, nodes, "", "operator") else {
+    let Some(chain_config) = DevnetChain(None).config(layout, nodes, "", "operator") else {
         return Ok(None);
     };
 
@@ -143,8 +144,8 @@ pub(crate) fn write_chain(
     let key = KeyFile::generate().map_err(failed)?;
     key.save(&layout.key("operator")).map_err(failed)?;
 
-    for chain in Chain::all(settings) {
-        write_validators(layout, (&chain, &key), nodes, (settings, metadata))?;
+    for chain in DevnetChain::all(settings) {
+        write_validators(layout, &chain, &key, nodes, settings, metadata)?;
         if chain.0.is_some() {
             let client = ClientConfig::new("../identities/admin".into(), metadata.to_vec());
             let client = ClientConfig {
@@ -161,19 +162,21 @@ pub(crate) fn write_chain(
 /// Creates one chain, whose council and first asset belong to `key`.
 fn write_validators(
     layout: &Layout,
-    (of, key): (&Chain, &KeyFile),
+    devnet_chain: &DevnetChain,
+    key: &KeyFile,
     nodes: &[NodePlan],
-    (settings, metadata): (&Settings, &[MetadataAddress]),
+    settings: &Settings,
+    metadata: &[MetadataAddress],
 ) -> Result<(), DevnetError> {
     let account = Hex::from(key.account());
-    let files = GenesisFiles::new(&layout.root().join(of.genesis()));
+    let files = GenesisFiles::new(&layout.root().join(devnet_chain.genesis()));
     let points = AssetEntry {
         name: "points".into(),
         decimals: 2,
         issuer: account,
         balances: vec![BalanceEntry {
             account,
-            units: UNITS,
+            units: OPERATOR_BALANCE,
         }],
     };
 
@@ -211,7 +214,7 @@ fn write_validators(
     if settings.equity {
         crate::equity::add_parameters(&mut sections);
     }
-    if let Some(name) = &of.0 {
+    if let Some(name) = &devnet_chain.0 {
         sections = wmall_chain_runtime::channels::sections(name);
     }
     if layout.is_production() {
@@ -223,18 +226,18 @@ fn write_validators(
 
     files.create_with(&chain, &sections).map_err(failed)?;
 
-    for (node, rpc) in of.validators(nodes) {
+    for (node, rpc) in devnet_chain.validators(nodes) {
         let path = layout.config(&node.name, &node.kind);
-        let folder = layout.node(&node.name);
-        fs::create_dir_all(&folder).map_err(at(&folder))?;
-        let store = folder.join("store.toml");
+        let directory = layout.node(&node.name);
+        fs::create_dir_all(&directory).map_err(at(&directory))?;
+        let store = directory.join("store.toml");
         write(
             &store,
             ClientConfig::new("identity".into(), metadata.to_vec()).to_text(),
         )?;
 
         let config = RawConfig {
-            genesis: format!("../../{}", of.genesis()).into(),
+            genesis: format!("../../{}", devnet_chain.genesis()).into(),
             archive: (segment_blocks > 0).then(|| "store.toml".into()),
             rpc: Some(RpcConfig {
                 listen: rpc,
@@ -257,20 +260,20 @@ fn write_validators(
 /// Creates the buckets of each chain's archive, and restricts the validators' write access to them.
 pub(crate) async fn make_archive(
     store: &Client,
-    (layout, settings): (&Layout, &Settings),
+    layout: &Layout,
+    settings: &Settings,
     nodes: &[NodeEntry],
 ) -> Result<(), DevnetError> {
-    for chain in Chain::all(settings) {
+    for chain in DevnetChain::all(settings) {
         let id = GenesisFiles::new(&layout.root().join(chain.genesis()))
             .load()
             .map_err(failed)?
             .id();
         let scopes = make_buckets(store, &id).await?;
 
-        for node in nodes
-            .iter()
-            .filter(|node| matches!(node.kind, NodeKind::Validator { .. }) && chain.has(&node.name))
-        {
+        for node in nodes.iter().filter(|node| {
+            matches!(node.kind, NodeKind::Validator { .. }) && chain.has_validator(&node.name)
+        }) {
             store
                 .set_scopes(User {
                     name: node.name.clone(),

@@ -47,7 +47,7 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
     }
 
     let generated = [
-        crate::prometheus::FOLDER,
+        crate::prometheus::DIRECTORY,
         crate::gateway::ENV_FILE,
         crate::explorer::URL_FILE,
         OWN_ACCOUNTS,

@@ -12,23 +12,23 @@ use serde::Serialize;
 use wmall_client::{Client, ClientConfig};
 use wmall_proto::{PoolName, Scheme};
 
-use crate::chain::{Chain, make_archive, wait_until_active};
+use crate::chain::{DevnetChain, make_archive, wait_until_active};
 use crate::error::{DevnetError, at};
 use crate::files::{rejoin_config, write_cluster};
 use crate::layout::{Layout, NodeKind, NodePlan};
 use crate::plan::{UpOptions, plan};
-use crate::process::{Launch, is_running, signal, wait_gone};
+use crate::process::{LaunchSpec, is_running, signal, wait_gone};
 use crate::prometheus;
 use crate::ready::wait_for_nodes;
 use crate::settings::Settings;
 use crate::state::{NodeEntry, State, StateLock};
 
 /// Timeout for a cluster or a node to start.
-const READY: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Polling interval while waiting for a node to start.
 const POLL: Duration = Duration::from_millis(20);
 /// How long a node gets to stop before it is killed.
-const STOP: Duration = Duration::from_secs(15);
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Current status of a devnet node.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
@@ -46,7 +46,7 @@ pub struct Devnet {
     binary: PathBuf,
     state: State,
     /// Child processes started through this handle. Unless detached, they exit when it is dropped.
-    tied: Vec<Child>,
+    children: Vec<Child>,
     detach: bool,
 }
 
@@ -81,24 +81,24 @@ impl Devnet {
     }
 
     async fn create(
-        folder: &Path,
+        directory: &Path,
         binary: &Path,
         options: &UpOptions,
         is_production: bool,
     ) -> Result<Self, DevnetError> {
         let plans = plan(options, is_production)?;
 
-        fs::create_dir_all(folder).map_err(at(folder))?;
-        let lock = StateLock::take(folder)?;
+        fs::create_dir_all(directory).map_err(at(directory))?;
+        let lock = StateLock::take(directory)?;
         if lock.exists() {
-            return Err(DevnetError::Exists(folder.display().to_string()));
+            return Err(DevnetError::Exists(directory.display().to_string()));
         }
-        crate::cleanup::check_new(folder)?;
+        crate::cleanup::check_new(directory)?;
 
         if is_production {
-            crate::production::prepare(folder, &plans)?;
+            crate::production::prepare(directory, &plans)?;
         }
-        let layout = write_cluster(folder, &plans, &options.settings)?;
+        let layout = write_cluster(directory, &plans, &options.settings)?;
         if is_production {
             crate::production::add_party(
                 &layout,
@@ -127,7 +127,7 @@ impl Devnet {
             layout,
             binary: binary.to_path_buf(),
             state,
-            tied: Vec::new(),
+            children: Vec::new(),
             detach: options.detach,
         };
         let launched = (0..devnet.state.nodes.len()).try_for_each(|i| devnet.launch(&lock, i));
@@ -143,7 +143,7 @@ impl Devnet {
             return Err(error);
         }
 
-        crate::cleanup::record_accounts(folder).map(|()| devnet)
+        crate::cleanup::record_accounts(directory).map(|()| devnet)
     }
 
     /// Opens the existing devnet in `folder`.
@@ -155,7 +155,7 @@ impl Devnet {
             layout,
             binary: binary.to_path_buf(),
             state,
-            tied: Vec::new(),
+            children: Vec::new(),
             detach: true,
         })
     }
@@ -200,24 +200,24 @@ impl Devnet {
 
     /// Kills a node with SIGKILL to simulate a crash, and waits until its process is gone.
     pub fn kill(&mut self, name: &str) -> Result<(), DevnetError> {
-        self.end(name, Signal::KILL)
+        self.terminate(name, Signal::KILL)
     }
 
     /// Stops a node with SIGTERM and waits for it to exit. Sends SIGKILL if that takes too long.
     pub fn stop(&mut self, name: &str) -> Result<(), DevnetError> {
-        self.end(name, Signal::TERM)
+        self.terminate(name, Signal::TERM)
     }
 
-    fn end(&mut self, name: &str, with: Signal) -> Result<(), DevnetError> {
+    fn terminate(&mut self, name: &str, with: Signal) -> Result<(), DevnetError> {
         // Reload the state: another command may have restarted the node.
         self.state = State::read(self.layout.root())?;
         let node = self.state.nodes[self.find(name)?].clone();
         let config = self.layout.config(&node.name, &node.kind);
 
         signal(node.pid, &config, with);
-        if !wait_gone(node.pid, &config, STOP) {
+        if !wait_gone(node.pid, &config, STOP_TIMEOUT) {
             signal(node.pid, &config, Signal::KILL);
-            wait_gone(node.pid, &config, STOP);
+            wait_gone(node.pid, &config, STOP_TIMEOUT);
         }
 
         self.reap();
@@ -318,14 +318,14 @@ impl Devnet {
     /// times out.
     fn wait_started(&mut self, i: usize) -> Result<(), DevnetError> {
         let node = self.state.nodes[i].clone();
-        let deadline = Instant::now() + READY;
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
             if TcpStream::connect_timeout(&node.ops, POLL).is_ok() {
                 return Ok(());
             }
 
             // Use the child handle: a new process's command line appears in `/proc` only after a delay.
-            let child = self.tied.iter_mut().find(|c| c.id() == node.pid);
+            let child = self.children.iter_mut().find(|c| c.id() == node.pid);
             let ended = child.and_then(|c| c.try_wait().ok().flatten());
             let what = if let Some(status) = ended {
                 format!("{} exited during startup with {status}", node.name)
@@ -378,9 +378,9 @@ impl Devnet {
         }
         for node in &nodes {
             let config = self.layout.config(&node.name, &node.kind);
-            if !wait_gone(node.pid, &config, STOP) {
+            if !wait_gone(node.pid, &config, STOP_TIMEOUT) {
                 signal(node.pid, &config, Signal::KILL);
-                wait_gone(node.pid, &config, STOP);
+                wait_gone(node.pid, &config, STOP_TIMEOUT);
             }
         }
         self.reap();
@@ -388,7 +388,7 @@ impl Devnet {
 
     /// Reaps child processes that have exited.
     fn reap(&mut self) {
-        self.tied
+        self.children
             .retain_mut(|child| !matches!(child.try_wait(), Ok(Some(_))));
     }
 
@@ -396,7 +396,7 @@ impl Devnet {
     /// recorded, since later commands could not find it.
     fn launch(&mut self, lock: &StateLock, i: usize) -> Result<(), DevnetError> {
         let mut node = self.state.nodes[i].clone();
-        let launch = Launch {
+        let launch = LaunchSpec {
             binary: &self.binary,
             command: node.kind.command(),
             config: self.layout.config(&node.name, &node.kind),
@@ -407,10 +407,10 @@ impl Devnet {
 
         let mut child = launch.start()?;
         node.pid = child.id();
-        match lock.enter(&node) {
+        match lock.update_node(&node) {
             Ok(state) => {
                 self.state = state;
-                self.tied.push(child);
+                self.children.push(child);
                 Ok(())
             }
             Err(error) => {
@@ -431,7 +431,7 @@ impl Devnet {
             .filter(|n| matches!(n.kind, NodeKind::DataNode { .. }))
             .count();
 
-        let deadline = Instant::now() + READY;
+        let deadline = Instant::now() + START_TIMEOUT;
         let store = loop {
             match self.connect().await {
                 Ok(store) => break store,
@@ -448,7 +448,7 @@ impl Devnet {
             crate::production::admit_parties(&store).await?;
         }
         if options.validators > 0 && options.settings.segment_blocks > 0 {
-            make_archive(&store, (&self.layout, &options.settings), &self.state.nodes).await?;
+            make_archive(&store, &self.layout, &options.settings, &self.state.nodes).await?;
         }
 
         for i in 0..self.state.nodes.len() {
@@ -467,7 +467,7 @@ impl Devnet {
         crate::gateway::write_env(&store, &self.layout, &self.state.nodes).await?;
         store.close().await;
 
-        for chain in Chain::all(&options.settings) {
+        for chain in DevnetChain::all(&options.settings) {
             wait_until_active(&chain.client(&self.layout), deadline)
                 .await
                 .map_err(|what| self.not_ready(what))?;
@@ -486,7 +486,7 @@ impl Devnet {
 
     /// Fails if a node's process has exited during startup, since it will not restart by itself.
     fn fail_if_child_exited(&mut self) -> Result<(), DevnetError> {
-        for child in &mut self.tied {
+        for child in &mut self.children {
             if let Ok(Some(status)) = child.try_wait() {
                 let what = format!(
                     "the cluster failed to start: process {} exited with {status}",
@@ -502,7 +502,7 @@ impl Devnet {
         let logs = self.layout.root().join("logs").display().to_string();
         DevnetError::NotReady {
             what,
-            seconds: READY.as_secs(),
+            seconds: START_TIMEOUT.as_secs(),
             logs,
         }
     }
@@ -516,13 +516,13 @@ pub(crate) async fn make_pools(store: &Client, options: &UpOptions) -> Result<()
         return Ok(());
     }
 
-    let usual = [
+    let defaults = [
         Scheme::Replicated { copies: 3 },
         Scheme::ReedSolomon { data: 4, parity: 2 },
     ];
     let fits = |scheme: &Scheme| status.nodes.len() >= scheme.width();
     let schemes = match options.schemes.is_empty() {
-        true => usual.into_iter().filter(fits).collect(),
+        true => defaults.into_iter().filter(fits).collect(),
         false => options.schemes.clone(),
     };
 

@@ -19,7 +19,7 @@ use crate::layout::NodeKind;
 use crate::plan::UpOptions;
 
 /// Seed and size in bytes of the sample files that are generated if the user supplies none.
-const GENERATED: [(u64, u64); 5] = [
+const SAMPLE_FILES: [(u64, u64); 5] = [
     (1, 80),
     (2, 215_000),
     (3, 1_250_000),
@@ -29,7 +29,7 @@ const GENERATED: [(u64, u64); 5] = [
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(300);
 
-struct Stored {
+struct UploadedFile {
     path: PathBuf,
     id: FileId,
 }
@@ -71,7 +71,7 @@ pub async fn run(
         ))
     })?;
 
-    let outcome = scenes(&mut devnet, &files, say).await;
+    let outcome = run_steps(&mut devnet, &files, say).await;
     let outcome = match outcome.and(devnet.down()) {
         Ok(()) => crate::demo_repair::run(&folder.join("repair"), binary, say).await,
         failed => failed,
@@ -94,10 +94,10 @@ pub async fn run(
     Ok(())
 }
 
-fn generate(folder: &Path) -> Result<Vec<PathBuf>, DevnetError> {
+fn generate(directory: &Path) -> Result<Vec<PathBuf>, DevnetError> {
     let mut paths = Vec::new();
-    for (seed, size) in GENERATED {
-        let path = folder.join(format!("generated-{seed}.blk"));
+    for (seed, size) in SAMPLE_FILES {
+        let path = directory.join(format!("generated-{seed}.blk"));
         let file = fs::File::create(&path).map_err(at(&path))?;
         let mut out = std::io::BufWriter::new(file);
         blocks::write_file(&mut out, seed, size).map_err(at(&path))?;
@@ -107,7 +107,11 @@ fn generate(folder: &Path) -> Result<Vec<PathBuf>, DevnetError> {
     Ok(paths)
 }
 
-async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
+async fn run_steps(
+    devnet: &mut Devnet,
+    files: &[PathBuf],
+    say: Say<'_>,
+) -> Result<(), DevnetError> {
     let store = devnet.connect().await?;
     say(&format!("   {}", store.status().await?.summary));
 
@@ -129,7 +133,7 @@ async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<
     say(
         "3. Listing the nodes that hold each chunk, and its redundancy grade (up to 3 chunks per file):",
     );
-    show_places(&store, &stored, say).await?;
+    show_placement(&store, &stored, say).await?;
 
     let victim = first_primary(&store, &stored).await?;
     say(&format!(
@@ -164,8 +168,8 @@ async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<
     say(&format!("   {}", status.summary));
     store.close().await;
 
-    demo_chain::scenes(devnet, files, say).await?;
-    crate::demo_points::scenes(devnet.layout(), say).await
+    demo_chain::run_steps(devnet, files, say).await?;
+    crate::demo_points::run_steps(devnet.layout(), say).await
 }
 
 async fn put(
@@ -173,7 +177,7 @@ async fn put(
     bucket: &BucketName,
     path: &Path,
     say: Say<'_>,
-) -> Result<Stored, DevnetError> {
+) -> Result<UploadedFile, DevnetError> {
     let name = path
         .file_name()
         .map_or_else(|| "file".into(), |n| n.to_string_lossy().into_owned());
@@ -195,13 +199,17 @@ async fn put(
         started.elapsed().as_secs_f64() * 1e3,
         summary.id
     ));
-    Ok(Stored {
+    Ok(UploadedFile {
         path: path.to_path_buf(),
         id: summary.id,
     })
 }
 
-async fn show_places(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<(), DevnetError> {
+async fn show_placement(
+    store: &Client,
+    stored: &[UploadedFile],
+    say: Say<'_>,
+) -> Result<(), DevnetError> {
     for file in stored {
         let (manifest, _) = store.manifest(&Source::File(file.id)).await?;
         for (number, chunk) in manifest.chunks().iter().enumerate().take(3) {
@@ -220,7 +228,7 @@ async fn show_places(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<
 }
 
 /// Picks the node to kill: the first holder of the first chunk of the last file that has chunks.
-async fn first_primary(store: &Client, stored: &[Stored]) -> Result<String, DevnetError> {
+async fn first_primary(store: &Client, stored: &[UploadedFile]) -> Result<String, DevnetError> {
     for file in stored.iter().rev() {
         let (manifest, _) = store.manifest(&Source::File(file.id)).await?;
         for chunk in manifest.chunks().iter().take(1) {
@@ -237,7 +245,7 @@ async fn first_primary(store: &Client, stored: &[Stored]) -> Result<String, Devn
     Ok("data-1".into())
 }
 
-async fn read_back(store: &Client, file: &Stored, say: Say<'_>) -> Result<(), DevnetError> {
+async fn read_back(store: &Client, file: &UploadedFile, say: Say<'_>) -> Result<(), DevnetError> {
     let started = Instant::now();
     let mut download = store.get(&Source::File(file.id), None).await?;
     let mut hasher = blake3::Hasher::new();
@@ -263,7 +271,7 @@ async fn read_back(store: &Client, file: &Stored, say: Say<'_>) -> Result<(), De
     Ok(())
 }
 
-async fn prove(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<(), DevnetError> {
+async fn prove(store: &Client, stored: &[UploadedFile], say: Say<'_>) -> Result<(), DevnetError> {
     let Some(file) = stored.last() else {
         return Ok(());
     };
@@ -288,7 +296,7 @@ async fn prove(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<(), De
 async fn fetch(
     devnet: &Devnet,
     bucket: &BucketName,
-    stored: &[Stored],
+    stored: &[UploadedFile],
     say: Say<'_>,
 ) -> Result<(), DevnetError> {
     let gateway = devnet

@@ -20,7 +20,7 @@ pub type Say<'a> = &'a mut dyn FnMut(&str);
 /// Blocks per archive segment. A validator that lags by this many blocks fetches them from the archive.
 pub(crate) const SEGMENT_BLOCKS: u64 = 20;
 /// Timeout for each step of the demo.
-const LIMIT: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
 /// Maximum total size of the files written to the chain, which keeps the demo short.
 const MAX_INGEST_BYTES: u64 = 12 << 20;
@@ -32,7 +32,7 @@ async fn wait_for(
     what: &str,
     fits: impl Fn(&StatusView) -> bool,
 ) -> Result<StatusView, DevnetError> {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let all = chain.statuses().await;
         if let Some(found) = all
@@ -46,7 +46,7 @@ async fn wait_for(
         if Instant::now() >= deadline {
             return Err(failed(format!(
                 "timed out after {} s waiting for {what}",
-                LIMIT.as_secs()
+                STEP_TIMEOUT.as_secs()
             )));
         }
         tokio::time::sleep(POLL).await;
@@ -55,7 +55,7 @@ async fn wait_for(
 
 /// Runs the chain part of the demo: writes files to the chain, kills the primary, wipes it and restores it
 /// from the archive, then verifies a block with a light client.
-pub(crate) async fn scenes(
+pub(crate) async fn run_steps(
     devnet: &mut Devnet,
     files: &[PathBuf],
     say: Say<'_>,
@@ -122,14 +122,14 @@ pub(crate) async fn scenes(
     );
     let begun = Instant::now();
     devnet.start(&name, true).await?;
-    let back = wait_for(&chain, "the restarted validator to catch up", |s| {
+    let restarted = wait_for(&chain, "the restarted validator to catch up", |s| {
         s.name == name && s.height >= height
     })
     .await?;
 
     let ms = begun.elapsed().as_millis();
     // A starting validator adopts the archive's history before it turns to its peers.
-    let archived = Some(back.height_from_archive).filter(|height| *height > 0);
+    let archived = Some(restarted.height_from_archive).filter(|height| *height > 0);
     let archived = archived
         .ok_or_else(|| failed("the restarted validator recovered no blocks from the archive"))?;
     say(&format!(

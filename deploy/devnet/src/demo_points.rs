@@ -11,7 +11,7 @@ use crate::merchants::{act, connect_as, key_of};
 const EARNED: u64 = 500;
 const SPENT: u64 = 100;
 
-pub(crate) async fn scenes(layout: &Layout, say: Say<'_>) -> Result<(), DevnetError> {
+pub(crate) async fn run_steps(layout: &Layout, say: Say<'_>) -> Result<(), DevnetError> {
     let customer = crate::production::new_party(layout, "customer", false)?;
     let chain = connect_as(layout, "customer")?;
     let shop = key_of(layout, "merchant-1")?;

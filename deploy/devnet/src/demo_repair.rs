@@ -37,11 +37,11 @@ pub(crate) async fn run(directory: &Path, binary: &Path, say: Say<'_>) -> Result
     options.settings.down_grace = Duration::from_secs(4);
 
     let mut devnet = Devnet::up(directory, binary, &options).await?;
-    let outcome = scenes(&mut devnet, say).await;
+    let outcome = run_steps(&mut devnet, say).await;
     outcome.and(devnet.down())
 }
 
-async fn scenes(devnet: &mut Devnet, say: Say<'_>) -> Result<(), DevnetError> {
+async fn run_steps(devnet: &mut Devnet, say: Say<'_>) -> Result<(), DevnetError> {
     let store = devnet.connect().await?;
     let mut content = vec![0; CONTENT_BYTES];
     blake3::Hasher::new().finalize_xof().fill(&mut content);

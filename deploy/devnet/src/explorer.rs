@@ -51,7 +51,7 @@ pub(crate) async fn make_mailbox(store: &wmall_client::Client) -> Result<(), Dev
         )
         .await
     {
-        Err(known) if known.code() == ErrorCode::AlreadyExists => {}
+        Err(error) if error.code() == ErrorCode::AlreadyExists => {}
         created => created?,
     }
 

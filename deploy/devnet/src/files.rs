@@ -117,7 +117,7 @@ pub fn write_cluster(
     // Use relative paths, so that the directory still works after it is copied.
     let mut client =
         wmall_client::ClientConfig::new("identities/admin".into(), addresses(&metadata));
-    client.chain = write_chain(&layout, nodes, (settings, &addresses(&metadata)))?;
+    client.chain = write_chain(&layout, nodes, settings, &addresses(&metadata))?;
     write(&layout.client(), client.to_text())?;
     Ok(layout)
 }
@@ -266,12 +266,12 @@ mod tests {
     }
 
     #[test]
-    fn new_configurations_are_short_and_hold_no_path_of_this_machine() {
-        let folder = tempfile::tempdir().unwrap();
+    fn new_configs_are_short_and_use_relative_paths() {
+        let directory = tempfile::tempdir().unwrap();
         let plans = plans();
-        let layout = write_cluster(folder.path(), &plans, &Settings::default()).unwrap();
+        let layout = write_cluster(directory.path(), &plans, &Settings::default()).unwrap();
 
-        let here = folder.path().display().to_string();
+        let here = directory.path().display().to_string();
         let files = plans
             .iter()
             .map(|plan| layout.config(&plan.name, &plan.kind))
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_of_a_devnet_has_a_short_configuration_too() {
+    fn three_member_metadata_config_is_short() {
         let http = Some(([127, 0, 0, 1], 1).into());
         let member = |id: u64| {
             let name = format!("metadata-{id}");
@@ -324,22 +324,22 @@ mod tests {
             }
         };
 
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let plans = [1, 2, 3].map(member);
-        let layout = write_cluster(folder.path(), &plans, &Settings::default()).unwrap();
+        let layout = write_cluster(directory.path(), &plans, &Settings::default()).unwrap();
         let text = fs::read_to_string(layout.config(&plans[0].name, &plans[0].kind)).unwrap();
         assert!(text.lines().count() < 20, "{text}");
     }
 
-    fn keys(table: &Table, all: &mut Vec<String>) {
+    fn collect_keys(table: &Table, all: &mut Vec<String>) {
         for (key, value) in table {
             all.push(key.clone());
             match value {
-                Value::Table(inside) => keys(inside, all),
+                Value::Table(inside) => collect_keys(inside, all),
                 Value::Array(items) => items
                     .iter()
                     .filter_map(Value::as_table)
-                    .for_each(|t| keys(t, all)),
+                    .for_each(|t| collect_keys(t, all)),
                 _ => {}
             }
         }
@@ -367,25 +367,25 @@ mod tests {
             })
         };
 
-        let mut one = metadata_config(&plans[0], &metadata, &settings);
-        one.advertise = address();
-        one.join_advertise = address();
-        one.ops = ops();
-        one.seeds = addresses(&metadata);
-        one.first_feature_level = Some(1);
+        let mut metadata_node = metadata_config(&plans[0], &metadata, &settings);
+        metadata_node.advertise = address();
+        metadata_node.join_advertise = address();
+        metadata_node.ops = ops();
+        metadata_node.seeds = addresses(&metadata);
+        metadata_node.first_feature_level = Some(1);
         let chain = || toml::from_str("validators = []\ngenesis = 'x'").ok();
-        one.dashboard = Some(DashboardConfig {
+        metadata_node.dashboard = Some(DashboardConfig {
             listen,
             url: Some("x".into()),
             tls: tls(),
             chain: chain(),
             store: Some("x".into()),
         });
-        one.backup = toml::from_str("dir = 'x'").ok();
+        metadata_node.backup = toml::from_str("dir = 'x'").ok();
 
-        let mut other = data_config(&plans[1], &"z".parse().unwrap(), &metadata, &settings);
-        other.advertise = address();
-        other.ops = ops();
+        let mut data_node = data_config(&plans[1], &"z".parse().unwrap(), &metadata, &settings);
+        data_node.advertise = address();
+        data_node.ops = ops();
 
         let client = wmall_client::ClientConfig::new("x".into(), addresses(&metadata));
         let client = wmall_client::ClientConfig {
@@ -408,13 +408,13 @@ mod tests {
 
         let mut all = Vec::new();
         let tables = [
-            Table::try_from(one),
-            Table::try_from(other),
+            Table::try_from(metadata_node),
+            Table::try_from(data_node),
             Table::try_from(client),
             Table::try_from(validator),
         ];
         for table in tables {
-            keys(&table.unwrap(), &mut all);
+            collect_keys(&table.unwrap(), &mut all);
         }
 
         let documented = include_str!("../../../docs/configuration.md");

@@ -35,16 +35,16 @@ pub async fn make_buckets(store: &Client, chain: &ChainId) -> Result<Vec<Scope>,
 
     let long = long_bucket(chain).map_err(failed)?;
     let short = short_bucket(chain).map_err(failed)?;
-    let kept = BucketRules {
+    let long_term_rules = BucketRules {
         retention_ms: RETAIN_FOREVER_MS,
         ..BucketRules::default()
     };
-    let passing = BucketRules {
+    let short_term_rules = BucketRules {
         undelete_ms: UNDELETE_MS,
         ..BucketRules::default()
     };
 
-    for (bucket, rules) in [(&long, kept), (&short, passing)] {
+    for (bucket, rules) in [(&long, long_term_rules), (&short, short_term_rules)] {
         match store.create_bucket(bucket.clone(), None, rules).await {
             Err(error) if error.code() == ErrorCode::AlreadyExists => {}
             created => created?,

@@ -16,7 +16,7 @@ use crate::plan::{UpOptions, plan};
 use crate::ready::wait_for_nodes;
 
 /// Timeout for the cluster to start.
-const READY: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A cluster that runs inside the current process.
 pub struct InProcess {
@@ -54,7 +54,7 @@ impl InProcess {
     }
 
     async fn wait_ready(&mut self, options: &UpOptions) -> Result<(), DevnetError> {
-        let deadline = Instant::now() + READY;
+        let deadline = Instant::now() + START_TIMEOUT;
         let store = loop {
             if let Some(Ok(Err(why))) = self.nodes.try_join_next() {
                 return Err(DevnetError::Node(why));

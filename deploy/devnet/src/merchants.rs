@@ -31,12 +31,17 @@ const RATE_VALID_MS: u64 = 90 * 86_400_000;
 
 /// Returns the modules' sections of the devnet's genesis.
 pub(crate) fn sections(settings: &Settings) -> Sections {
-    let of = |period: Duration| {
+    let parameters = |period: Duration| {
         ["period_s", "dispute_s"].map(|name| (name.into(), period.as_secs().into()))
     };
     settings
         .settlement_period
-        .map(|period| ("settlement".into(), of(period).into_iter().collect()))
+        .map(|period| {
+            (
+                "settlement".into(),
+                parameters(period).into_iter().collect(),
+            )
+        })
         .into_iter()
         .collect()
 }
@@ -70,7 +75,7 @@ fn open(file: &std::path::Path) -> Result<ChainClient, DevnetError> {
     .map_err(failed)
 }
 
-fn succeeded(proven: FinalReceipt) -> Result<(), DevnetError> {
+fn require_success(proven: FinalReceipt) -> Result<(), DevnetError> {
     match proven.receipt.code {
         0 => Ok(()),
         code => Err(failed(format!("a transaction failed: {}", explain(code)))),
@@ -79,7 +84,7 @@ fn succeeded(proven: FinalReceipt) -> Result<(), DevnetError> {
 
 /// Executes an action, which must succeed.
 pub(crate) async fn act(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<(), DevnetError> {
-    succeeded(chain.act(key, body).await.map_err(failed)?)
+    require_success(chain.act(key, body).await.map_err(failed)?)
 }
 
 /// Executes a decision of a council that has one key.
@@ -91,7 +96,7 @@ pub(crate) async fn decide(
 ) -> Result<(), DevnetError> {
     let mut decision = chain.draft_in_lane(body, lane).await.map_err(failed)?;
     council.add_to(&mut decision);
-    succeeded(chain.send(&decision).await.map_err(failed)?)
+    require_success(chain.send(&decision).await.map_err(failed)?)
 }
 
 /// Creates POINT, a payment gateway, an arbiter and `count` merchants, and saves their keys.

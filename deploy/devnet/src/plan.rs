@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use wmall_proto::{NodeName, Scheme, ZoneName};
 use wmall_runtime::ports::Ports;
 
-use crate::chain::Chain;
+use crate::chain::DevnetChain;
 use crate::error::DevnetError;
 use crate::layout::{NodeKind, NodePlan};
 use crate::settings::Settings;
@@ -111,7 +111,7 @@ pub(crate) fn plan(options: &UpOptions, is_production: bool) -> Result<Vec<NodeP
         });
     }
 
-    for chain in Chain::all(&options.settings) {
+    for chain in DevnetChain::all(&options.settings) {
         for i in 1..=options.validators {
             let address = port()?;
             let ops = port()?;
@@ -122,7 +122,7 @@ pub(crate) fn plan(options: &UpOptions, is_production: bool) -> Result<Vec<NodeP
             }
 
             plans.push(NodePlan {
-                name: name(&chain.role(), i)?,
+                name: name(&chain.validator_prefix(), i)?,
                 kind: NodeKind::Validator { rpc },
                 address: address.into(),
                 ops: Some(ops),

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::error::{DevnetError, at};
 
 /// Parameters for starting a node's process.
-pub(crate) struct Launch<'a> {
+pub(crate) struct LaunchSpec<'a> {
     pub(crate) binary: &'a Path,
     pub(crate) command: &'a str,
     pub(crate) config: PathBuf,
@@ -21,13 +21,13 @@ pub(crate) struct Launch<'a> {
     pub(crate) tied: bool,
 }
 
-impl Launch<'_> {
+impl LaunchSpec<'_> {
     /// Starts the process. If `tied` is set, dropping the returned `Child` makes it exit.
     pub(crate) fn start(&self) -> Result<Child, DevnetError> {
         use std::os::unix::process::CommandExt;
 
-        if let Some(folder) = self.log.parent() {
-            fs::create_dir_all(folder).map_err(at(folder))?;
+        if let Some(directory) = self.log.parent() {
+            fs::create_dir_all(directory).map_err(at(directory))?;
         }
         let log = File::options()
             .create(true)
@@ -59,11 +59,11 @@ impl Launch<'_> {
 /// Returns whether process `pid` is running and was started with `config`.
 pub(crate) fn is_running(pid: u32, config: &Path) -> bool {
     // A zombie has an empty command line.
-    fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| names(&line, config))
+    fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| has_argument(&line, config))
 }
 
 /// Returns whether a NUL-separated command line has `config` as an argument.
-fn names(line: &[u8], config: &Path) -> bool {
+fn has_argument(line: &[u8], config: &Path) -> bool {
     line.split(|&b| b == 0)
         .any(|arg| arg == config.as_os_str().as_encoded_bytes())
 }
@@ -97,7 +97,7 @@ fn is_gone(pid: u32, config: &Path) -> bool {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
     // Use a single read of the command line: it can become empty at any moment, while files are still open.
     (matches!(state, Some('Z' | 'X')) && threads <= 1)
-        || (!line.is_empty() && !names(&line, config))
+        || (!line.is_empty() && !has_argument(&line, config))
 }
 
 /// Waits until the process has fully exited. Returns false on timeout.

@@ -6,7 +6,7 @@ use crate::error::{DevnetError, at};
 use crate::layout::{self, Layout, NodePlan};
 
 /// Subdirectory of the devnet that holds the Prometheus files.
-pub(crate) const FOLDER: &str = "prometheus";
+pub(crate) const DIRECTORY: &str = "prometheus";
 
 const RULES: &str = include_str!("../../prometheus/wmall.rules.yml");
 
@@ -25,8 +25,8 @@ pub(crate) fn write(layout: &Layout, nodes: &[NodePlan]) -> Result<(), DevnetErr
         targets.collect::<Vec<_>>().join(", ")
     );
 
-    let folder = layout.root().join(FOLDER);
-    fs::create_dir_all(&folder).map_err(at(&folder))?;
-    layout::write(&folder.join("prometheus.yml"), Ok(config))?;
-    layout::write(&folder.join("wmall.rules.yml"), Ok(RULES.into()))
+    let directory = layout.root().join(DIRECTORY);
+    fs::create_dir_all(&directory).map_err(at(&directory))?;
+    layout::write(&directory.join("prometheus.yml"), Ok(config))?;
+    layout::write(&directory.join("wmall.rules.yml"), Ok(RULES.into()))
 }

@@ -14,7 +14,7 @@ pub(crate) async fn wait_for_nodes(
     loop {
         let status = store.status().await;
         let nodes = status.iter().flat_map(|status| &status.nodes);
-        let seen = nodes.filter(|node| heard(node)).count();
+        let seen = nodes.filter(|node| has_sent_heartbeat(node)).count();
         let problem = if seen < data {
             format!("only {seen} of {data} data nodes started")
         } else if status.is_ok_and(|status| status.feature_level > 0) {
@@ -30,6 +30,6 @@ pub(crate) async fn wait_for_nodes(
     }
 }
 
-fn heard(node: &wmall_proto::status::NodeStatus) -> bool {
+fn has_sent_heartbeat(node: &wmall_proto::status::NodeStatus) -> bool {
     node.state == NodeState::Up && node.silent_ms.is_some()
 }

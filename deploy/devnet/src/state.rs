@@ -21,7 +21,7 @@ use crate::layout::NodeKind;
 const STATE_FILE: &str = "devnet.json";
 const LOCK_FILE: &str = "devnet.lock";
 /// Timeout for acquiring the lock. It is long because `down` holds the lock while the nodes stop.
-const WAIT: Duration = Duration::from_secs(60);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between attempts to acquire the lock.
 const POLL: Duration = Duration::from_millis(20);
 
@@ -54,10 +54,10 @@ impl State {
     }
 
     /// Reads the state file in a devnet's directory.
-    pub(crate) fn read(folder: &Path) -> Result<Self, DevnetError> {
-        let path = folder.join(STATE_FILE);
+    pub(crate) fn read(directory: &Path) -> Result<Self, DevnetError> {
+        let path = directory.join(STATE_FILE);
         let Ok(text) = fs::read(&path) else {
-            return Err(DevnetError::Missing(folder.display().to_string()));
+            return Err(DevnetError::Missing(directory.display().to_string()));
         };
         serde_json::from_slice(&text)
             .map_err(|e| DevnetError::Plan(format!("{} is damaged: {e}", path.display())))
@@ -67,15 +67,15 @@ impl State {
 /// Exclusive lock on a devnet's state file.
 #[derive(Debug)]
 pub(crate) struct StateLock {
-    folder: PathBuf,
+    directory: PathBuf,
     _lock: File,
 }
 
 impl StateLock {
     /// Acquires the lock of a devnet's directory, waiting if necessary. The directory must exist.
-    pub(crate) fn take(folder: &Path) -> Result<Self, DevnetError> {
-        let path = folder.join(LOCK_FILE);
-        let deadline = Instant::now() + WAIT;
+    pub(crate) fn take(directory: &Path) -> Result<Self, DevnetError> {
+        let path = directory.join(LOCK_FILE);
+        let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
             let file = File::options()
                 .create(true)
@@ -88,7 +88,7 @@ impl StateLock {
                 // that case.
                 Ok(()) if file.metadata().map_err(at(&path))?.nlink() > 0 => {
                     return Ok(Self {
-                        folder: folder.to_path_buf(),
+                        directory: directory.to_path_buf(),
                         _lock: file,
                     });
                 }
@@ -110,15 +110,15 @@ impl StateLock {
 
     /// Returns whether the state file exists.
     pub(crate) fn exists(&self) -> bool {
-        self.folder.join(STATE_FILE).exists()
+        self.directory.join(STATE_FILE).exists()
     }
 
     pub(crate) fn read(&self) -> Result<State, DevnetError> {
-        State::read(&self.folder)
+        State::read(&self.directory)
     }
 
     pub(crate) fn write(&self, state: &State) -> Result<(), DevnetError> {
-        let path = self.folder.join(STATE_FILE);
+        let path = self.directory.join(STATE_FILE);
         let text = serde_json::to_vec_pretty(state).unwrap_or_default();
         let written = OutFile::create(&path).and_then(|mut out| {
             out.file().write_all(&text)?;
@@ -128,7 +128,7 @@ impl StateLock {
     }
 
     /// Replaces one node's entry in the state file, and returns the updated state.
-    pub(crate) fn enter(&self, entry: &NodeEntry) -> Result<State, DevnetError> {
+    pub(crate) fn update_node(&self, entry: &NodeEntry) -> Result<State, DevnetError> {
         let mut state = self.read()?;
         state
             .nodes
@@ -141,13 +141,13 @@ impl StateLock {
 
     /// Removes the state file. Without it the directory no longer counts as a devnet, whatever else remains.
     pub(crate) fn remove_state(&self) -> Result<(), DevnetError> {
-        let path = self.folder.join(STATE_FILE);
+        let path = self.directory.join(STATE_FILE);
         fs::remove_file(&path).map_err(at(&path))
     }
 
     /// Removes the lock file and releases the lock.
     pub(crate) fn remove(self) {
-        let _ = fs::remove_file(self.folder.join(LOCK_FILE));
+        let _ = fs::remove_file(self.directory.join(LOCK_FILE));
     }
 }
 
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_that_run_side_by_side_lose_no_process() {
+    fn concurrent_commands_lose_no_pid() {
         let folder = tempfile::tempdir().unwrap();
         let names: Vec<String> = (1..=8).map(|i| format!("data-{i}")).collect();
         let state = State::new(names.iter().map(|n| entry(n, 0)).collect());
@@ -183,7 +183,7 @@ mod tests {
                 let folder = folder.path();
                 scope.spawn(move || {
                     let lock = StateLock::take(folder).unwrap();
-                    lock.enter(&entry(name, 100 + i as u32)).unwrap();
+                    lock.update_node(&entry(name, 100 + i as u32)).unwrap();
                 });
             }
         });
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn after_down_a_command_that_waited_finds_no_devnet() {
+    fn waiting_command_finds_no_devnet_after_down() {
         let folder = tempfile::tempdir().unwrap();
         let lock = StateLock::take(folder.path()).unwrap();
         lock.write(&State::new(vec![entry("data-1", 1)])).unwrap();
@@ -208,7 +208,7 @@ mod tests {
             move || {
                 StateLock::take(&folder)
                     .unwrap()
-                    .enter(&entry("data-1", 2))
+                    .update_node(&entry("data-1", 2))
                     .map(|_| ())
             }
         });

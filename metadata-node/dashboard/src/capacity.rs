@@ -18,7 +18,7 @@ struct Page<'a> {
     cards: String,
 }
 
-struct Input<'a> {
+struct FormInput<'a> {
     option: &'static str,
     label: &'static str,
     example: String,
@@ -28,7 +28,7 @@ struct Input<'a> {
 #[derive(Template)]
 #[template(path = "plan_form.html")]
 struct PlanForm<'a> {
-    inputs: Vec<Input<'a>>,
+    inputs: Vec<FormInput<'a>>,
     error: Option<&'a String>,
 }
 
@@ -76,10 +76,13 @@ fn history_chart(records: &[UsageRecord], head: Head<'_>) -> String {
         status.now_ms,
         [status.capacity.needed_bytes, status.capacity.total_bytes],
     )]);
-    let series = |name, at: usize, share: f64| {
-        let points = all
-            .clone()
-            .map(|(at_ms, sizes)| (at_ms, sizes[at] as f64 * share / (1u64 << shift) as f64));
+    let series = |name, size_index: usize, share: f64| {
+        let points = all.clone().map(|(at_ms, sizes)| {
+            (
+                at_ms,
+                sizes[size_index] as f64 * share / (1u64 << shift) as f64,
+            )
+        });
         (name, points.collect())
     };
 
@@ -124,7 +127,7 @@ pub fn capacity_page(head: Head<'_>, usage: &Usage, history: &[UsageRecord]) -> 
 
 /// Returns the inputs of the planning form, with the submitted values and with examples taken from
 /// this cluster.
-fn inputs<'a>(head: Head<'_>, fields: &'a [(String, String)]) -> Vec<Input<'a>> {
+fn form_inputs<'a>(head: Head<'_>, fields: &'a [(String, String)]) -> Vec<FormInput<'a>> {
     let first = head.status.nodes.first();
     let node = first.map_or("data-1", |node| node.name.as_str());
     let zone = first.map_or("hall-a", |node| node.zone.as_str());
@@ -160,7 +163,7 @@ fn inputs<'a>(head: Head<'_>, fields: &'a [(String, String)]) -> Vec<Input<'a>> 
             .find(|(name, _)| name == option)
             .map_or("", |(_, value)| value)
     };
-    all.map(|(option, label, example)| Input {
+    all.map(|(option, label, example)| FormInput {
         option,
         label,
         example,
@@ -178,7 +181,7 @@ pub fn plan_page(
     outcome: &Result<Option<PlanOutcome>, String>,
 ) -> String {
     let form = PlanForm {
-        inputs: inputs(head, fields),
+        inputs: form_inputs(head, fields),
         error: outcome.as_ref().err(),
     };
     let mut cards = section("scenario", word("What if"), &render(&form));

@@ -82,18 +82,19 @@ impl ChainSection {
                 .iter()
                 .filter_map(|validator| validator.answer.as_ref())
         };
-        let most = |height: fn(&ValidatorAnswer) -> u64| answers().map(height).max().unwrap_or(0);
+        let highest =
+            |height: fn(&ValidatorAnswer) -> u64| answers().map(height).max().unwrap_or(0);
 
         Self {
-            height: most(|answer| answer.height),
-            final_height: most(|answer| answer.final_height),
-            persisted_height: most(|answer| answer.persisted_height),
-            rows: validators.iter().map(row).collect(),
+            height: highest(|answer| answer.height),
+            final_height: highest(|answer| answer.final_height),
+            persisted_height: highest(|answer| answer.persisted_height),
+            rows: validators.iter().map(validator_row).collect(),
         }
     }
 }
 
-fn row(validator: &Validator) -> ValidatorRow {
+fn validator_row(validator: &Validator) -> ValidatorRow {
     let Some(answer) = &validator.answer else {
         return ValidatorRow {
             name: validator.name.clone(),

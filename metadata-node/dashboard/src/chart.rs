@@ -58,7 +58,7 @@ pub(crate) fn ratio(history: &[(u64, u64)], status: &ClusterStatus) -> String {
         let next = forecast
             .crossings
             .iter()
-            .find_map(|one| Some((one.p50_ms?, one.ratio_ppm)));
+            .find_map(|crossing| Some((crossing.p50_ms?, crossing.ratio_ppm)));
         next.map_or(present, |(at_ms, ppm)| {
             present
                 + (ppm as f64 - present) * SPAN_MS as f64

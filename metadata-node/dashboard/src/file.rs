@@ -9,10 +9,10 @@ use crate::overview::icon;
 use crate::{Head, render, words};
 
 /// Maximum number of leaves in the diagram. A longer file shows only its first chunks.
-const LEAVES: usize = 16;
+const MAX_LEAVES: usize = 16;
 const WIDTH: f64 = 720.0;
-const LEVEL: f64 = 36.0;
-const TOP: f64 = 16.0;
+const LEVEL_HEIGHT: f64 = 36.0;
+const TOP_MARGIN: f64 = 16.0;
 
 /// Input of the file page.
 #[derive(Debug, Clone, Copy)]
@@ -68,7 +68,7 @@ struct Page<'a> {
 pub fn file_page(head: Head<'_>, facts: &FileFacts<'_>) -> String {
     let record = &facts.file.record;
     let count = record.chunk_count();
-    let (nodes, edges, height) = draw(facts, count);
+    let (nodes, edges, height) = lay_out_tree(facts, count);
     let shown = facts.file.first + facts.chunks.len() as u64;
 
     let rows = facts
@@ -117,8 +117,8 @@ fn holders(view: &ChunkView) -> String {
 
 /// Lays out the Merkle tree over the first chunks, from the root down. RFC 9162 splits at the largest power
 /// of two below the number of leaves.
-fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
-    let leaves = facts.chunks.len().min(LEAVES);
+fn lay_out_tree(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
+    let leaves = facts.chunks.len().min(MAX_LEAVES);
     let mut nodes = Vec::new();
     let mut edges = Vec::new();
     if leaves == 0 || facts.file.first > 0 {
@@ -127,14 +127,14 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
 
     let step = WIDTH / leaves as f64;
     let depth = leaves.next_power_of_two().trailing_zeros() as f64;
-    let height = TOP + LEVEL * depth;
+    let height = TOP_MARGIN + LEVEL_HEIGHT * depth;
 
     let place = |range: std::ops::Range<usize>, level: f64, nodes: &mut Vec<Node>| {
         let x = step * (range.start + range.end) as f64 / 2.0;
         let y = if range.len() == 1 {
             height
         } else {
-            TOP + LEVEL * level
+            TOP_MARGIN + LEVEL_HEIGHT * level
         };
         let grade = facts.chunks[range.start]
             .as_ref()
@@ -153,10 +153,10 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
         (x, y)
     };
 
-    let mut open = vec![(0..leaves, 0.0, None::<(f64, f64)>)];
-    while let Some((range, level, above)) = open.pop() {
+    let mut pending = vec![(0..leaves, 0.0, None::<(f64, f64)>)];
+    while let Some((range, level, parent)) = pending.pop() {
         let (x, y) = place(range.clone(), level, &mut nodes);
-        if let Some((x1, y1)) = above {
+        if let Some((x1, y1)) = parent {
             let text = |value: f64| format!("{value:.1}");
             edges.push(Edge {
                 x1: text(x1),
@@ -168,8 +168,8 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
 
         if range.len() > 1 {
             let left = range.len().next_power_of_two() / 2;
-            open.push((range.start..range.start + left, level + 1.0, Some((x, y))));
-            open.push((range.start + left..range.end, level + 1.0, Some((x, y))));
+            pending.push((range.start..range.start + left, level + 1.0, Some((x, y))));
+            pending.push((range.start + left..range.end, level + 1.0, Some((x, y))));
         }
     }
 

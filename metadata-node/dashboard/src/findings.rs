@@ -56,10 +56,10 @@ struct Findings<'a> {
 impl Findings<'_> {
     /// Returns a finding's translated title with its subjects. The finding's description is always
     /// in English.
-    fn title(one: &Diagnosed) -> Option<String> {
-        let title = translation(one.finding.code)?;
-        let subjects = if one.cause.is_none() {
-            &one.subjects[..]
+    fn title(diagnosed: &Diagnosed) -> Option<String> {
+        let title = translation(diagnosed.finding.code)?;
+        let subjects = if diagnosed.cause.is_none() {
+            &diagnosed.subjects[..]
         } else {
             &[]
         };
@@ -70,8 +70,8 @@ impl Findings<'_> {
         mark(tree.impact())
     }
 
-    fn mark_of(one: &Diagnosed) -> Mark {
-        mark(Some(one.finding.severity))
+    fn mark_of(diagnosed: &Diagnosed) -> Mark {
+        mark(Some(diagnosed.finding.severity))
     }
 }
 

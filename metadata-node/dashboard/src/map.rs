@@ -17,28 +17,28 @@ const BAR_WIDTH: usize = 14;
 /// The total width in pixels of all bars in a dense map.
 const DENSE_WIDTH: usize = 2400;
 
-struct Bar {
+struct DiskBar {
     class: &'static str,
     percent: u64,
     title: String,
 }
 
-struct Tile {
+struct NodeTile {
     node: NodeRow,
-    bars: Vec<Bar>,
+    bars: Vec<DiskBar>,
     fullest_percent: u64,
 }
 
 #[derive(Template)]
 #[template(path = "map.html")]
 struct Map<'a> {
-    zones: BTreeMap<&'a str, Vec<Tile>>,
+    zones: BTreeMap<&'a str, Vec<NodeTile>>,
     is_dense: bool,
     names_zones: bool,
     bar_width: usize,
 }
 
-fn bar(node: &NodeStatus, disk: &DiskStatus, ratio_ppm: u64) -> Bar {
+fn bar(node: &NodeStatus, disk: &DiskStatus, ratio_ppm: u64) -> DiskBar {
     let percent = (ratio_ppm.saturating_add(5_000) / 10_000).min(100);
     let class = match CapacityLevel::of(ratio_ppm) {
         _ if node.state != NodeState::Up || disk.failed || disk.quarantined => "gone",
@@ -53,7 +53,7 @@ fn bar(node: &NodeStatus, disk: &DiskStatus, ratio_ppm: u64) -> Bar {
         word(node.state.as_str())
     };
 
-    Bar {
+    DiskBar {
         class,
         percent,
         title: format!(
@@ -70,22 +70,23 @@ pub(crate) fn map(status: &ClusterStatus, usage: &[DiskUsage]) -> String {
             .map(|disk| ((&disk.node, &disk.name), disk.fill.ratio_ppm)),
     );
 
-    let mut zones = BTreeMap::<&str, Vec<Tile>>::new();
+    let mut zones = BTreeMap::<&str, Vec<NodeTile>>::new();
     for node in &status.nodes {
         let bars = Vec::from_iter(node.disks.iter().map(|disk| {
-            let of_pieces = (disk.used_bytes as f64 * 1e6 / disk.capacity_bytes as f64) as u64;
+            let piece_ratio_ppm =
+                (disk.used_bytes as f64 * 1e6 / disk.capacity_bytes as f64) as u64;
             bar(
                 node,
                 disk,
                 ratios
                     .get(&(&node.name, &disk.name))
                     .copied()
-                    .unwrap_or(of_pieces),
+                    .unwrap_or(piece_ratio_ppm),
             )
         }));
 
         let fullest_percent = bars.iter().map(|bar| bar.percent).max().unwrap_or(0);
-        zones.entry(node.zone.as_str()).or_default().push(Tile {
+        zones.entry(node.zone.as_str()).or_default().push(NodeTile {
             node: node_row(node),
             bars,
             fullest_percent,

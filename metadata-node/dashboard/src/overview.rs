@@ -145,7 +145,7 @@ fn render_overview(
 }
 
 /// Describes how much capacity is in use, and when the capacity alarm is expected.
-fn outlook(status: &ClusterStatus) -> String {
+fn capacity_outlook(status: &ClusterStatus) -> String {
     let capacity = &status.capacity;
     if capacity.lacks_nodes() {
         return tr!(
@@ -198,7 +198,7 @@ impl FirstPage<'_> {
             .to_add
             .iter()
             .filter(|_| !status.capacity.lacks_nodes());
-        let html = paragraph(&outlook(status))
+        let html = paragraph(&capacity_outlook(status))
             + &chart::ratio(self.ratios, status)
             + &String::from_iter(advice.map(|nodes| paragraph(&nodes.describe())));
 

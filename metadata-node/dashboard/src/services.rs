@@ -32,9 +32,9 @@ struct Services {
 fn service(
     section: &'static str,
     name: String,
-    are_well: impl Iterator<Item = bool>,
+    health: impl Iterator<Item = bool>,
 ) -> Option<Service> {
-    let all = Vec::from_iter(are_well);
+    let all = Vec::from_iter(health);
     let well = all.iter().filter(|is_well| **is_well).count();
     let mark = match well {
         0 => DANGER,

@@ -53,7 +53,7 @@ fn page(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
 }
 
 #[test]
-fn overview_shows_the_status_and_loads_nothing_external() {
+fn overview_shows_status_and_is_self_contained() {
     let text = page(&status(), &[], 0);
     for wanted in [
         "▲</span> Data is safe, with reduced redundancy",
@@ -116,7 +116,7 @@ fn chart_leads_from_the_history_to_the_alarm() {
 }
 
 #[test]
-fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
+fn overview_lists_active_and_silent_validators() {
     let status = status();
     let head = Head {
         member: "metadata-1",

@@ -71,7 +71,7 @@ pub struct Holdings<'a> {
 
 impl Holdings<'_> {
     /// Sums the disk space of the chunks that are kept for `reason`, across all pools.
-    fn kept_for(&self, kind: ByteKind, reason: KeptFor) -> ByteAccount {
+    fn kept_chunks_account(&self, kind: ByteKind, reason: KeptFor) -> ByteAccount {
         let mut account = ByteAccount {
             kind,
             bytes: 0,
@@ -103,7 +103,7 @@ impl Holdings<'_> {
         let mut live = 0;
         let mut redundancy = 0;
         for (id, pool) in self.pools {
-            let kept = self.kept.iter().filter(|((of, _), _)| of == id);
+            let kept = self.kept.iter().filter(|((pool_id, _), _)| pool_id == id);
             let bytes = pool
                 .bytes
                 .saturating_sub(kept.map(|(_, kept)| kept.bytes).sum());
@@ -114,10 +114,10 @@ impl Holdings<'_> {
         let mut all = vec![
             plain(ByteKind::Live, live),
             plain(ByteKind::Redundancy, redundancy),
-            self.kept_for(ByteKind::OldVersions, KeptFor::OldVersion),
-            self.kept_for(ByteKind::Removed, KeptFor::Undelete),
-            self.kept_for(ByteKind::Staged, KeptFor::Upload),
-            self.kept_for(ByteKind::AwaitingDeletion, KeptFor::Deletion),
+            self.kept_chunks_account(ByteKind::OldVersions, KeptFor::OldVersion),
+            self.kept_chunks_account(ByteKind::Removed, KeptFor::Undelete),
+            self.kept_chunks_account(ByteKind::Staged, KeptFor::Upload),
+            self.kept_chunks_account(ByteKind::AwaitingDeletion, KeptFor::Deletion),
         ];
 
         let [pieces, dead] = [self.piece_bytes, self.dead_bytes]

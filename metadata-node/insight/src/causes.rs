@@ -81,7 +81,7 @@ pub(crate) const CAUSES: &[(Codes, Codes)] = &[
 ];
 
 /// Returns the findings that could explain `code` in this state, the most likely first.
-pub(crate) fn candidates(code: &str, status: &ClusterStatus) -> Vec<&'static str> {
+pub(crate) fn possible_causes(code: &str, status: &ClusterStatus) -> Vec<&'static str> {
     if FULL.contains(&code) && is_as_full_with_all_disks(status) {
         return Vec::new();
     }
@@ -91,13 +91,13 @@ pub(crate) fn candidates(code: &str, status: &ClusterStatus) -> Vec<&'static str
         .filter(|(consequences, _)| consequences.contains(&code));
     let causes = rows.flat_map(|(_, causes)| causes.iter().copied());
     causes
-        .filter(|cause| !HARDWARE.contains(cause) || has_effect(cause, code, status))
+        .filter(|cause| !HARDWARE.contains(cause) || hardware_explains(cause, code, status))
         .collect()
 }
 
 /// Returns the number of slots on the disks that the hardware finding `cause` makes unavailable, or
 /// `None` if there are no such disks.
-fn slots_away(cause: &str, status: &ClusterStatus) -> Option<u64> {
+fn unavailable_slots(cause: &str, status: &ClusterStatus) -> Option<u64> {
     let is_away =
         |node: &NodeStatus| cause != "NODES_IN_MAINTENANCE" || node.state != NodeState::Up;
     let away = disks(status).filter(|(node, disk)| concerns(cause, node, disk) && is_away(node));
@@ -108,14 +108,14 @@ fn slots_away(cause: &str, status: &ClusterStatus) -> Option<u64> {
 ///
 /// An unavailable disk without slots still reduces capacity. Such a disk explains missing pieces
 /// only while slots are moving and no other hardware has failed.
-fn has_effect(cause: &str, code: &str, status: &ClusterStatus) -> bool {
+fn hardware_explains(cause: &str, code: &str, status: &ClusterStatus) -> bool {
     let failures = || {
         HARDWARE
             .iter()
-            .filter_map(|other| slots_away(other, status))
+            .filter_map(|other| unavailable_slots(other, status))
             .count()
     };
-    match slots_away(cause, status) {
+    match unavailable_slots(cause, status) {
         Some(0) if CHUNKS.contains(&code) => status.repair.moving > 0 && failures() == 1,
         Some(0) => code != "WRITES_REFUSED",
         slots => slots.is_some(),

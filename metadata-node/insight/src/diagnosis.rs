@@ -77,7 +77,7 @@ pub fn diagnose(survey: &Survey, findings: &[Finding]) -> Vec<Tree> {
             .any(|other| other.code == *code && !other.muted)
     };
     let all = Vec::from_iter(findings.iter().map(|finding| {
-        let cause = causes::candidates(finding.code, &survey.status)
+        let cause = causes::possible_causes(finding.code, &survey.status)
             .into_iter()
             .find(is_active);
         Diagnosed {

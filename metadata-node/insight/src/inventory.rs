@@ -35,10 +35,10 @@ impl PoolFacts {
 
     /// Returns the share of the pool's pieces that a disk holds.
     pub(crate) fn share(&self, disk: DiskId) -> f64 {
-        let all = self.pool.scheme.width() << self.pool.pg_bits;
+        let total_slots = self.pool.scheme.width() << self.pool.pg_bits;
         self.slots
             .get(&disk)
-            .map_or(0.0, |slots| *slots as f64 / all as f64)
+            .map_or(0.0, |slots| *slots as f64 / total_slots as f64)
     }
 }
 
@@ -59,7 +59,7 @@ impl Inventory {
 
     /// Returns the size of each non-empty pool after the cluster's disk usage has grown by
     /// `more_bytes`.
-    pub(crate) fn needs(&self, more_bytes: f64) -> Vec<PoolNeed> {
+    pub(crate) fn needs_after_growth(&self, more_bytes: f64) -> Vec<PoolNeed> {
         let grown = self
             .pools
             .iter()

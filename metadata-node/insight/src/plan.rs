@@ -59,7 +59,7 @@ pub struct MeasuredMove {
 }
 
 /// The copy of the cluster to which a scenario's changes are applied.
-struct Draft {
+struct SimulatedCluster {
     inventory: Inventory,
     snapshot: Snapshot,
     transfers: Transfers,
@@ -116,7 +116,7 @@ pub fn check(scenario: &Scenario) -> Result<(), RpcError> {
 }
 
 /// Returns the bytes in each disk's slots.
-fn loads(snapshot: &Snapshot) -> BTreeMap<DiskId, u64> {
+fn bytes_by_disk(snapshot: &Snapshot) -> BTreeMap<DiskId, u64> {
     let mut all = BTreeMap::new();
     for group in &snapshot.groups {
         for slot in &group.slots {
@@ -126,7 +126,7 @@ fn loads(snapshot: &Snapshot) -> BTreeMap<DiskId, u64> {
     all
 }
 
-impl Draft {
+impl SimulatedCluster {
     /// Returns the matching disks, or a `NotFound` error about `what` if there are none.
     fn disks_where(
         &self,
@@ -171,7 +171,7 @@ impl Draft {
     }
 
     /// Marks the scenario's disks as draining or down, and counts the content that would be lost.
-    fn take_away(&mut self, scenario: &Scenario) -> Result<(), RpcError> {
+    fn remove_disks(&mut self, scenario: &Scenario) -> Result<(), RpcError> {
         for place in &scenario.remove {
             for id in self.disks_at(place)? {
                 self.snapshot.disks.entry(id).and_modify(|fact| {
@@ -204,7 +204,7 @@ impl Draft {
         };
         for group in groups.iter_mut().filter(|_| !lost.is_empty()) {
             // A node that is only suspect is expected back.
-            let mut left = 0;
+            let mut live_pieces = 0;
             for slot in &mut group.slots {
                 let has_arrived = !slot.arriving || slot.sources.is_empty();
                 let holders = if has_arrived {
@@ -216,11 +216,11 @@ impl Draft {
                     slot.piece = PieceState::Missing;
                 } else {
                     slot.piece = PieceState::Live;
-                    left += 1;
+                    live_pieces += 1;
                 }
             }
 
-            if left < group.needed {
+            if live_pieces < group.needed {
                 self.transfers.lost_bytes += group.slot_bytes * group.needed as u64;
             }
         }
@@ -229,7 +229,7 @@ impl Draft {
     }
 
     /// Adds empty disks, whose weights are in the same proportion to their sizes as those of the present disks.
-    fn add(&mut self, scenario: &Scenario) -> Result<(), RpcError> {
+    fn add_disks(&mut self, scenario: &Scenario) -> Result<(), RpcError> {
         let mut new: Vec<(NodeName, ZoneName, u64)> = Vec::new();
         for nodes in &scenario.add {
             if self
@@ -297,21 +297,21 @@ impl Draft {
     }
 
     /// Moves a bucket's content, and its growth, to another pool.
-    fn move_bucket(&mut self, one: &MeasuredMove) -> Result<(), RpcError> {
-        let to = self.pool(Some(&one.to))?;
-        to.bytes += (one.size.needed_bytes as f64 / overhead(to.pool.scheme)) as u64;
+    fn move_bucket(&mut self, measured: &MeasuredMove) -> Result<(), RpcError> {
+        let to = self.pool(Some(&measured.to))?;
+        to.bytes += (measured.size.needed_bytes as f64 / overhead(to.pool.scheme)) as u64;
         let to = to.pool.id;
-        self.transfers.reencoded_bytes += one.size.needed_bytes;
+        self.transfers.reencoded_bytes += measured.size.needed_bytes;
 
         // Lifecycle rules may have moved some of the objects out of the bucket's own pool.
-        let mut released = one.size.released_bytes as f64;
+        let mut released = measured.size.released_bytes as f64;
         let mut sources = Vec::from_iter(
             self.inventory
                 .pools
                 .iter_mut()
                 .filter(|facts| facts.pool.id != to),
         );
-        sources.sort_by_key(|facts| facts.pool.id != one.from);
+        sources.sort_by_key(|facts| facts.pool.id != measured.from);
         for facts in sources {
             let bytes = facts
                 .bytes
@@ -321,8 +321,8 @@ impl Draft {
         }
 
         for facts in &mut self.inventory.pools {
-            let change = one.growth_per_day
-                * (i64::from(facts.pool.id == to) - i64::from(facts.pool.id == one.from));
+            let change = measured.growth_per_day
+                * (i64::from(facts.pool.id == to) - i64::from(facts.pool.id == measured.from));
             if let Some(trend) = &mut self.inventory.trend
                 && change != 0
             {
@@ -398,7 +398,7 @@ impl Draft {
         }
 
         // The buckets' moves have changed the disks' free space.
-        for (id, load) in loads(&settled) {
+        for (id, load) in bytes_by_disk(&settled) {
             if let Some((fact, disk)) = settled
                 .disks
                 .get_mut(&id)
@@ -437,7 +437,7 @@ impl Draft {
             }
         }
 
-        let after = loads(&settled);
+        let after = bytes_by_disk(&settled);
         for (id, disk) in &mut self.inventory.disks {
             let [old, new] = [before, &after].map(|loads| loads.get(id).copied().unwrap_or(0));
             let is_usable = settled
@@ -474,22 +474,22 @@ pub fn plan(
         None => None,
     };
 
-    let before = loads(&snapshot);
-    let mut draft = Draft {
+    let before = bytes_by_disk(&snapshot);
+    let mut draft = SimulatedCluster {
         inventory,
         snapshot,
         transfers: Transfers::default(),
     };
 
-    draft.add(scenario)?;
+    draft.add_disks(scenario)?;
     moves.iter().try_for_each(|one| draft.move_bucket(one))?;
-    draft.take_away(scenario)?;
+    draft.remove_disks(scenario)?;
     draft.grow(&scenario.grow)?;
     draft.rebalance(&before, has_time)?;
 
     let inventory = &draft.inventory;
     let disks = inventory.spaces();
-    let pools = inventory.needs(0.0);
+    let pools = inventory.needs_after_growth(0.0);
     let capacity = capacity(&disks, &pools);
     let space = Space {
         disks: &disks,

@@ -37,11 +37,11 @@ pub enum Recovery {
 impl Recovery {
     pub fn of(survey @ Survey { status, work, .. }: &Survey) -> Self {
         let repair = &status.repair;
-        let is_away = disks(status).any(|(node, disk)| {
+        let has_unavailable_disk = disks(status).any(|(node, disk)| {
             disk.slots > 0 && (node.state != NodeState::Up || disk.failed || disk.quarantined)
         });
         let is_fetching = disks(status).any(|(_, disk)| disk.dirty_groups + disk.tickets > 0);
-        let is_idle = !is_away && !is_fetching && repair.moving + repair.waiting == 0;
+        let is_idle = !has_unavailable_disk && !is_fetching && repair.moving + repair.waiting == 0;
         let is_stuck = repair.stuck > 0 && repair.moving + repair.waiting == 0;
         let cannot_rebuild =
             status.deletion_held || status.chunks.unavailable > 0 || would_lack_nodes(survey);
@@ -52,7 +52,7 @@ impl Recovery {
         if is_idle
             || status.chunks.lost > 0
             || repair.halted.is_some()
-            || is_away && (is_stuck || cannot_rebuild)
+            || has_unavailable_disk && (is_stuck || cannot_rebuild)
         {
             return Self::Blocked;
         }
@@ -125,7 +125,7 @@ pub struct JobProgress {
     pub stalled: Option<String>,
 }
 
-fn obstacle(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Option<String> {
+fn stall_reason(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Option<String> {
     if status.deletion_held {
         return Some(tr!(
             "nothing moves after a restore, until `wmall meta allow-deletion`"
@@ -175,7 +175,7 @@ fn obstacle(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Option<St
 
 impl JobProgress {
     pub fn of(mut view: JobView, survey: &Survey) -> Self {
-        let stalled = obstacle(&view, survey).filter(|_| view.job.state == JobState::Running);
+        let stalled = stall_reason(&view, survey).filter(|_| view.job.state == JobState::Running);
         view.eta_ms.take_if(|_| stalled.is_some());
         Self { view, stalled }
     }

@@ -48,7 +48,7 @@ impl Purchase {
             .map(|trend| trend.peak_growth(until_ms.saturating_sub(inventory.now_ms)));
 
         // An empty pool needs no space yet, but it needs enough nodes.
-        let mut needs = inventory.needs(growth.unwrap_or(0.0));
+        let mut needs = inventory.needs_after_growth(growth.unwrap_or(0.0));
         let unfit = inventory
             .pools
             .iter()

@@ -25,21 +25,21 @@ pub struct Remedy {
     pub command: Option<String>,
 }
 
-fn run(purpose: String, command: impl Into<String>) -> Remedy {
+fn command_remedy(purpose: String, command: impl Into<String>) -> Remedy {
     Remedy {
         purpose,
         command: Some(command.into()),
     }
 }
 
-fn advise(purpose: String) -> Remedy {
+fn advice_remedy(purpose: String) -> Remedy {
     Remedy {
         purpose,
         command: None,
     }
 }
 
-fn is_sound(disk: &DiskStatus) -> bool {
+fn is_healthy(disk: &DiskStatus) -> bool {
     !disk.failed && !disk.quarantined
 }
 
@@ -48,18 +48,18 @@ fn is_in_service(node: &NodeStatus) -> bool {
         && node
             .disks
             .iter()
-            .any(|disk| is_sound(disk) && !disk.draining)
+            .any(|disk| is_healthy(disk) && !disk.draining)
 }
 
 /// Whether the node is in service, or would be after an undrain.
 fn could_serve(node: &NodeStatus) -> bool {
-    node.state == NodeState::Up && node.disks.iter().any(is_sound)
+    node.state == NodeState::Up && node.disks.iter().any(is_healthy)
 }
 
 /// Returns `undrain` commands for the drained nodes and disks that could hold data again. With
 /// `lacks_only_nodes`, skips the disks of nodes that are already in service, because they add no
 /// node.
-fn undrains(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remedy> {
+fn undrain_remedies(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remedy> {
     let helps =
         |node: &&NodeStatus| could_serve(node) && !(lacks_only_nodes && is_in_service(node));
 
@@ -68,7 +68,7 @@ fn undrains(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remedy> {
         let drained = Vec::from_iter(
             node.disks
                 .iter()
-                .filter(|disk| disk.draining && is_sound(disk)),
+                .filter(|disk| disk.draining && is_healthy(disk)),
         );
         match drained.len() {
             0 => {}
@@ -82,7 +82,7 @@ fn undrains(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remedy> {
     }
 
     let undrain = |(kind, name)| {
-        run(
+        command_remedy(
             tr!("Let the drained {} hold data again", name),
             format!("wmall {kind} undrain {name}"),
         )
@@ -92,12 +92,15 @@ fn undrains(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remedy> {
 
 /// Whether repair would find too few nodes if the unresponsive ones stayed away.
 pub(crate) fn would_lack_nodes(survey: &Survey) -> bool {
-    are_too_few(survey, is_in_service)
+    has_too_few_nodes(survey, is_in_service)
 }
 
 /// Whether a non-empty pool needs more nodes than satisfy the predicate.
-fn are_too_few(Survey { status, work, .. }: &Survey, counts: fn(&NodeStatus) -> bool) -> bool {
-    let nodes = status.nodes.iter().filter(|node| counts(node)).count();
+fn has_too_few_nodes(
+    Survey { status, work, .. }: &Survey,
+    is_usable: fn(&NodeStatus) -> bool,
+) -> bool {
+    let nodes = status.nodes.iter().filter(|node| is_usable(node)).count();
     status
         .pools
         .iter()
@@ -116,17 +119,17 @@ fn lost_zones(status: &ClusterStatus) -> Vec<String> {
 
 fn general_advice(finding: &Finding) -> Remedy {
     let translated = translation(&format!("{} advice", finding.code));
-    advise(translated.unwrap_or(finding.advice).into())
+    advice_remedy(translated.unwrap_or(finding.advice).into())
 }
 
 /// Returns the steps that address the cause itself.
-fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> {
+fn direct_remedies(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> {
     let each = |step: &dyn Fn(&String) -> Remedy| {
         Vec::from_iter(subjects.iter().take(MAX_REPEATS).map(step))
     };
     let start = |role: &str| {
         each(&|name| {
-            run(
+            command_remedy(
                 tr!("Start {} on its machine", name),
                 format!("systemctl restart wmall-{role}@{name}"),
             )
@@ -138,7 +141,7 @@ fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> 
         "NODES_DOWN" => {
             let zones = lost_zones(status);
             let check = (!zones.is_empty()).then(|| {
-                advise(tr!(
+                advice_remedy(tr!(
                     "All of zone {} is down: check its power and network",
                     words::list(&zones)
                 ))
@@ -148,7 +151,7 @@ fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> 
         "MEMBERS_SILENT" => start("metadata-node"),
         "GATEWAYS_DOWN" => {
             let revoke = each(&|name| {
-                run(
+                command_remedy(
                     tr!("Only if {} is gone for good", name),
                     format!("wmall node revoke {name}"),
                 )
@@ -156,32 +159,32 @@ fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> 
             [start("gateway"), revoke].concat()
         }
         "NODES_IN_MAINTENANCE" => each(&|name| {
-            run(
+            command_remedy(
                 tr!("When the work on {} is finished", name),
                 format!("wmall node maintenance {name} --end"),
             )
         }),
         "DISKS_FAILED" => each(&|name| {
             let node = name.split('/').next().unwrap_or(name);
-            run(
+            command_remedy(
                 tr!("Mount or replace {}, then restart its node", name),
                 format!("systemctl restart wmall-data-node@{node}"),
             )
         }),
         "DISKS_QUARANTINED" => each(&|name| {
-            run(
+            command_remedy(
                 tr!("When {} is checked and repaired", name),
                 format!("wmall disk release {name}"),
             )
         }),
         "LAYOUT_WAITING" => {
             let mut steps = each(&|name| {
-                run(
+                command_remedy(
                     tr!("If the new settings of {} are right", name),
                     format!("wmall layout accept {name}"),
                 )
             });
-            steps.push(run(
+            steps.push(command_remedy(
                 tr!("Then review the draft, and apply it"),
                 "wmall layout show",
             ));
@@ -195,7 +198,7 @@ fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> 
                 .map(|view| &view.job)
                 .filter(|job| job.state == JobState::Paused);
             let resume = paused.map(|job| {
-                run(
+                command_remedy(
                     tr!("Continue the job on {}", job.what),
                     format!("wmall job resume {}", job.number),
                 )
@@ -203,12 +206,12 @@ fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> 
             resume.take(MAX_REPEATS).collect()
         }
         "DELETION_HELD" | "ACCESS_HELD" => {
-            let review = run(
+            let review = command_remedy(
                 tr!("Review what the restore has changed"),
                 "wmall meta review",
             );
             let access = survey.is_access_held.then(|| {
-                run(
+                command_remedy(
                     tr!("Then let gateways accept access keys again"),
                     "wmall meta allow-access",
                 )
@@ -217,18 +220,18 @@ fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> 
             [review].into_iter().chain(access).chain(deletion).collect()
         }
         "CHUNKS_IN_DANGER" | "CHUNKS_DEGRADED" if !subjects.is_empty() => {
-            vec![advise(tr!(
+            vec![advice_remedy(tr!(
                 "Wait while {} fetches its missing pieces, and stop no node until then",
                 words::list(subjects)
             ))]
         }
-        "CAPACITY_SOON" => vec![run(
+        "CAPACITY_SOON" => vec![command_remedy(
             tr!("Compare the expected with the early date, and see what to add"),
             "wmall capacity forecast",
         )],
         "CAPACITY_AFTER_LOSS" => {
             let plan = |loss: &Loss| {
-                run(
+                command_remedy(
                     tr!("See which nodes to add, and where"),
                     format!("wmall capacity plan --lose {}", loss.name),
                 )
@@ -245,14 +248,14 @@ fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> 
 }
 
 /// Returns the ways to get more space, or more nodes.
-fn more_space(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
+fn capacity_remedies(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
     const WORTH_WAITING_PPM: u64 = 20_000;
     let capacity = &status.capacity;
     let unlisted_ppm = capacity.held_ppm.saturating_sub(capacity.overall_ppm);
     let freed_ppm = unlisted_ppm + capacity.share_ppm(status.condemned_bytes + capacity.dead_bytes);
 
     let wait = (is_full && freed_ppm >= WORTH_WAITING_PPM).then(|| {
-        run(
+        command_remedy(
             tr!(
                 "At least {} of the ratio awaits deletion or compaction; see when",
                 words::ratio(freed_ppm)
@@ -271,11 +274,11 @@ fn more_space(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
         .iter()
         .filter(|node| node.state == NodeState::Up)
     {
-        let broken = node.disks.iter().filter(|disk| !is_sound(disk));
+        let broken = node.disks.iter().filter(|disk| !is_healthy(disk));
         options.extend(broken.map(|disk| format!(" --lose {}/{}", node.name, disk.name)));
     }
 
-    let buy = run(
+    let buy = command_remedy(
         tr!("See which nodes to add, and where"),
         format!("wmall capacity plan{options}"),
     );
@@ -291,11 +294,11 @@ fn override_halt(status: &ClusterStatus) -> [Remedy; 2] {
         .map(|member| format!("wmall node set {} repair.override_halt=true", member.name));
 
     [
-        run(
+        command_remedy(
             tr!("Only if they are gone for good, rebuild their data elsewhere"),
             Vec::from_iter(commands).join("; "),
         ),
-        advise(tr!("Set it back to false when all chunks are stable")),
+        advice_remedy(tr!("Set it back to false when all chunks are stable")),
     ]
 }
 
@@ -323,21 +326,21 @@ pub(crate) fn remedies(
         || has(&["NODES_DOWN", "DISKS_FAILED", "DISKS_QUARANTINED"]) && would_lack_nodes(survey);
 
     let mut steps = if needs_space {
-        undrains(status, !is_full && would_lack_nodes(survey))
+        undrain_remedies(status, !is_full && would_lack_nodes(survey))
     } else {
         Vec::new()
     };
     let has_own_plan = matches!(cause.code, "CAPACITY_SOON" | "CAPACITY_AFTER_LOSS");
     let must_buy = needs_space
         && !has_own_plan
-        && (is_full || steps.is_empty() || are_too_few(survey, could_serve));
-    steps.extend(direct(survey, cause, subjects));
+        && (is_full || steps.is_empty() || has_too_few_nodes(survey, could_serve));
+    steps.extend(direct_remedies(survey, cause, subjects));
 
     if has(&["REPAIR_HALTED"]) {
         steps.extend(override_halt(status));
     }
     if must_buy {
-        steps.extend(more_space(status, is_full));
+        steps.extend(capacity_remedies(status, is_full));
     }
     if steps.is_empty() {
         steps.push(general_advice(cause));

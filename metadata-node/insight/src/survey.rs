@@ -22,13 +22,13 @@ pub struct Survey {
 
 impl Survey {
     /// Runs all health checks of the store, and adds the chain's findings.
-    pub fn findings(&self, of_chain: &[Finding]) -> Vec<Finding> {
+    pub fn findings(&self, chain_findings: &[Finding]) -> Vec<Finding> {
         let others = [
             &gateway_health(&self.gateways),
             &access_health(self.is_access_held),
             &self.upkeep.findings(),
             &self.network.findings(&STORE_NETWORK),
-            of_chain,
+            chain_findings,
         ];
         health_with(&self.status, &others.concat())
     }

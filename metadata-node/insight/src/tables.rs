@@ -139,7 +139,7 @@ pub fn accounts(all: &[ByteAccount]) -> Table {
     )
 }
 
-fn rules_of(bucket: &BucketUsage) -> String {
+fn describe_rules(bucket: &BucketUsage) -> String {
     let retention = match bucket.rules.retention_ms {
         0 => None,
         RETAIN_FOREVER_MS => Some(tr!("retain forever")),
@@ -186,7 +186,7 @@ pub fn buckets(all: &[BucketUsage]) -> Table {
             )),
             growth(bucket.growth_per_day),
             or_dash(bucket.mirror_lag_ms.map(span)),
-            rules_of(bucket),
+            describe_rules(bucket),
         ]
     };
 
@@ -209,19 +209,21 @@ pub fn history(records: &[UsageRecord]) -> Table {
 }
 
 pub fn endangered(all: &[Endangered]) -> Table {
-    let row = |one: &Endangered| {
+    let row = |entry: &Endangered| {
         let heights = Vec::from_iter(
-            one.heights
+            entry
+                .heights
                 .iter()
                 .map(|(first, last)| format!("{first}-{last}")),
         );
         vec![
-            one.bucket
+            entry
+                .bucket
                 .as_ref()
                 .map_or(tr!("(files without a name)"), ToString::to_string),
-            word(one.grade.as_str()).into(),
-            one.objects.to_string(),
-            bytes(one.bytes),
+            word(entry.grade.as_str()).into(),
+            entry.objects.to_string(),
+            bytes(entry.bytes),
             or_dash(Some(heights.join(", "))),
         ]
     };

@@ -215,17 +215,17 @@ fn pool_usage(
     let room = usable_bytes(disks, scheme);
 
     // Writes stop at the cluster's limit, or when the first of the pool's disks is full.
-    let of_cluster = room.min(report.total_bytes) as f64 * WRITES_STOP - used as f64;
+    let cluster_limit = room.min(report.total_bytes) as f64 * WRITES_STOP - used as f64;
     let holders = inventory
         .disks
         .iter()
         .filter(|(id, disk)| disk.counts && facts.share(**id) > 0.0);
-    let of_disks = holders
+    let disk_limits = holders
         .map(|(id, disk)| disk.room().saturating_sub(disk.used_bytes) as f64 / facts.share(*id));
 
     let fill = Fill {
         used_bytes: facts.bytes,
-        writable_bytes: (of_disks.fold(of_cluster, f64::min) / overhead(scheme)) as u64,
+        writable_bytes: (disk_limits.fold(cluster_limit, f64::min) / overhead(scheme)) as u64,
         growth_per_day: facts.growth_per_day,
         ..Volume {
             used: used.max(1),
@@ -247,7 +247,7 @@ impl Parts {
     /// the node size for the advice on nodes to add.
     pub fn of(inventory: &Inventory, until_ms: Option<u64>, node_bytes: Option<u64>) -> Self {
         let spaces = inventory.spaces();
-        let report = running_capacity(&spaces, &inventory.needs(0.0));
+        let report = running_capacity(&spaces, &inventory.needs_after_growth(0.0));
         let shares = inventory.growth_shares();
 
         let mut zones = BTreeMap::<&ZoneName, Volume>::new();

@@ -56,13 +56,13 @@ fn find_move<'a>(
     for from in order {
         for to in order.iter().rev() {
             let gain = excess(from) - excess(to);
-            let off = excess(from) > (share(from) * TOLERANCE).max(1.0)
+            let exceeds_tolerance = excess(from) > (share(from) * TOLERANCE).max(1.0)
                 || -excess(to) > (share(to) * TOLERANCE).max(1.0);
-            if gain <= 1.0 || !off {
+            if gain <= 1.0 || !exceeds_tolerance {
                 break;
             }
 
-            if let Some(at) = slot_to_give(rows, from, to, rule) {
+            if let Some(at) = find_movable_slot(rows, from, to, rule) {
                 return Some((from, to, at));
             }
         }
@@ -72,7 +72,7 @@ fn find_move<'a>(
 
 /// Finds a slot of `from` that the zone rule allows on `to`. Returns the indexes of the replica set
 /// and the slot.
-fn slot_to_give(
+fn find_movable_slot(
     rows: &[Vec<&Candidate>],
     from: &Candidate,
     to: &Candidate,

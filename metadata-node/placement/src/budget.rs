@@ -29,14 +29,14 @@ impl Budget {
 
 /// Returns the bytes that a slot is charged against a budget of `all` bytes. The charge is capped, so that a
 /// few large slots, which may be stuck waiting for unavailable pieces, cannot use up the budget.
-pub(crate) fn counted(bytes: u64, all: u64) -> u64 {
+pub(crate) fn charged_bytes(bytes: u64, all: u64) -> u64 {
     bytes.min((all / 8).max(1))
 }
 
 /// Returns whether a slot of `bytes` fits in `part` of a budget of `all` bytes. A slot always fits if nothing
 /// is in flight.
-pub(crate) fn fits(under_way: u64, bytes: u64, part: u64, all: u64) -> bool {
-    under_way == 0 || under_way.saturating_add(counted(bytes, all)) <= part
+pub(crate) fn fits(in_flight: u64, bytes: u64, part: u64, all: u64) -> bool {
+    in_flight == 0 || in_flight.saturating_add(charged_bytes(bytes, all)) <= part
 }
 
 /// The share of a budget that a move may use.

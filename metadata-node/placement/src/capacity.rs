@@ -66,7 +66,7 @@ pub fn live_bytes(pools: &[PoolNeed]) -> u64 {
 /// plus dead bytes, not the usage that disks report.
 pub(crate) fn overall_ppm(counting: &[&DiskSpace], pools: &[PoolNeed]) -> u64 {
     let room = UsableSpace::of(counting, pools);
-    let dead = room.counted(counting, |d| d.dead_bytes);
+    let dead = room.capped_sum(counting, |d| d.dead_bytes);
     to_ppm(live_bytes(pools).saturating_add(dead), room.total_bytes)
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn overall_ppm(counting: &[&DiskSpace], pools: &[PoolNeed]) -> u64 {
 pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let counting: Vec<&DiskSpace> = disks.iter().filter(|d| d.counts).collect();
     let room = UsableSpace::of(&counting, pools);
-    let dead_bytes = room.counted(&counting, |d| d.dead_bytes);
+    let dead_bytes = room.capped_sum(&counting, |d| d.dead_bytes);
     let needed_bytes = live_bytes(pools).saturating_add(dead_bytes);
 
     let fill = |d: &&DiskSpace| to_ppm(d.used_bytes, d.room());
@@ -86,7 +86,7 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let overall = to_ppm(needed_bytes, room.total_bytes);
     let held = match room.total_bytes {
         0 => reported_fill_ppm(&counting),
-        total => to_ppm(room.counted(&counting, |d| d.used_bytes), total),
+        total => to_ppm(room.capped_sum(&counting, |d| d.used_bytes), total),
     };
 
     CapacityReport {
@@ -145,7 +145,7 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
         return all;
     }
 
-    let mut zones = rooms(disks);
+    let mut zones = space_by_zone(disks);
     let nodes: BTreeSet<(&ZoneName, &NodeName)> =
         disks.iter().map(|d| (&d.zone, &d.node)).collect();
     let mut least = all;
@@ -225,7 +225,7 @@ fn largest_loss(
         .filter(|d| domain(d) == name)
         .collect();
 
-    let dead = UsableSpace::of(disks, pools).counted(&gone, |d| d.dead_bytes);
+    let dead = UsableSpace::of(disks, pools).capped_sum(&gone, |d| d.dead_bytes);
     let total = UsableSpace::of(&left, pools).total_bytes;
     Some(Loss {
         name,
@@ -236,7 +236,7 @@ fn largest_loss(
 /// Available bytes by zone and node.
 type SpaceByZone<'a> = BTreeMap<&'a ZoneName, BTreeMap<&'a NodeName, u64>>;
 
-fn rooms<'a>(disks: &[&'a DiskSpace]) -> SpaceByZone<'a> {
+fn space_by_zone<'a>(disks: &[&'a DiskSpace]) -> SpaceByZone<'a> {
     let mut zones = SpaceByZone::new();
     for disk in disks {
         let node = zones
@@ -255,14 +255,14 @@ struct UsableSpace<'a> {
     zones: SpaceByZone<'a>,
     total_bytes: u64,
     /// Maximum bytes of `total_bytes` that one node can hold.
-    of_node: u128,
+    node_limit: u128,
     /// Maximum bytes of `total_bytes` that one zone can hold.
-    of_zone: u128,
+    zone_limit: u128,
 }
 
 impl<'a> UsableSpace<'a> {
     fn of(disks: &[&'a DiskSpace], pools: &[PoolNeed]) -> Self {
-        let zones = rooms(disks);
+        let zones = space_by_zone(disks);
         let width = |p: &PoolNeed| {
             (
                 max_bytes_per_slot(&zones, p.scheme.width()),
@@ -280,18 +280,18 @@ impl<'a> UsableSpace<'a> {
                 Self {
                     zones,
                     total_bytes,
-                    of_node: u128::MAX,
-                    of_zone: u128::MAX,
+                    node_limit: u128::MAX,
+                    zone_limit: u128::MAX,
                 }
             }
             Some((n, width)) => {
-                let of_zone = ZoneRule::new(width, zones.len()).per_zone as u128 * n;
+                let zone_limit = ZoneRule::new(width, zones.len()).per_zone as u128 * n;
                 let total_bytes = u64::try_from(n * width as u128).unwrap_or(u64::MAX);
                 Self {
                     zones,
                     total_bytes,
-                    of_node: n,
-                    of_zone,
+                    node_limit: n,
+                    zone_limit,
                 }
             }
         }
@@ -299,7 +299,7 @@ impl<'a> UsableSpace<'a> {
 
     /// Sums a value that the disks report, capping each node and each zone at its share of the usable
     /// capacity.
-    fn counted(&self, disks: &[&DiskSpace], said: impl Fn(&DiskSpace) -> u64) -> u64 {
+    fn capped_sum(&self, disks: &[&DiskSpace], reported: impl Fn(&DiskSpace) -> u64) -> u64 {
         let mut sums: BTreeMap<&ZoneName, BTreeMap<&NodeName, u64>> = BTreeMap::new();
         for disk in disks {
             let sum = sums
@@ -307,11 +307,11 @@ impl<'a> UsableSpace<'a> {
                 .or_default()
                 .entry(&disk.node)
                 .or_default();
-            *sum = sum.saturating_add(said(disk).min(disk.room()));
+            *sum = sum.saturating_add(reported(disk).min(disk.room()));
         }
 
         let of_zone = |(zone, nodes): (&&ZoneName, &BTreeMap<&NodeName, u64>)| {
-            let has = |node: &NodeName| {
+            let node_room = |node: &NodeName| {
                 self.zones
                     .get(*zone)
                     .and_then(|z| z.get(node))
@@ -320,8 +320,8 @@ impl<'a> UsableSpace<'a> {
             };
             let nodes = nodes
                 .iter()
-                .map(|(node, &sum)| u128::from(sum.min(has(node))).min(self.of_node));
-            nodes.sum::<u128>().min(self.of_zone)
+                .map(|(node, &sum)| u128::from(sum.min(node_room(node))).min(self.node_limit));
+            nodes.sum::<u128>().min(self.zone_limit)
         };
         u64::try_from(sums.iter().map(of_zone).sum::<u128>()).unwrap_or(u64::MAX)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use wmall_proto::DiskId;
 
 use crate::budget::Budget;
-use crate::layout::arrive;
+use crate::layout::complete_move;
 use crate::plan::Reason;
 use crate::repair::{Policy, plan_repairs};
 use crate::snapshot::{DiskState, GroupFact, Snapshot};
@@ -22,7 +22,7 @@ pub struct DrainPreview {
 }
 
 /// Maximum number of planning rounds. Several are needed, because a replica set moves one slot per round.
-const MAX_PLANS: usize = 64;
+const MAX_ROUNDS: usize = 64;
 
 /// Simulates draining `disks` to completion with an unlimited budget. Slots that remain on the disks have no
 /// possible destination, and would be stuck in a real drain too.
@@ -61,7 +61,7 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
         together_ms: 0,
         override_halt: true,
     };
-    for _ in 0..MAX_PLANS {
+    for _ in 0..MAX_ROUNDS {
         let plan = plan_repairs(&drained, &policy, &all);
         // Rebalancing comes afterwards and is not part of the drain.
         let moves = plan.moves.iter().filter(|m| m.reason != Reason::Balance);
@@ -73,7 +73,7 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
             let Some(group) = at.ok().and_then(|at| drained.groups.get_mut(at)) else {
                 continue;
             };
-            arrive(&mut drained.disks, group, planned);
+            complete_move(&mut drained.disks, group, planned);
             moved = true;
         }
 
@@ -83,13 +83,14 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
     }
 
     let slots_on = |snapshot: &Snapshot| {
-        let of = |g: &GroupFact| g.slots.iter().filter(|s| disks.contains(&s.disk)).count() as u64;
+        let slots_in =
+            |g: &GroupFact| g.slots.iter().filter(|s| disks.contains(&s.disk)).count() as u64;
         let bytes = snapshot
             .groups
             .iter()
-            .map(|g| of(g) * g.slot_bytes)
+            .map(|g| slots_in(g) * g.slot_bytes)
             .sum::<u64>();
-        (snapshot.groups.iter().map(of).sum::<u64>(), bytes)
+        (snapshot.groups.iter().map(slots_in).sum::<u64>(), bytes)
     };
     let (slots, bytes) = slots_on(snapshot);
     DrainPreview {
@@ -105,13 +106,13 @@ mod tests {
     use crate::repair::tests::cluster;
 
     #[test]
-    fn a_drain_that_cannot_end_is_seen_before_it_begins() {
+    fn preview_counts_stuck_slots() {
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4]];
         let four = cluster(&[1, 2, 3, 4], rows);
-        let of = |c: &Snapshot, d: u32| preview_drain(c, &BTreeSet::from([DiskId(d)]));
+        let preview = |c: &Snapshot, d: u32| preview_drain(c, &BTreeSet::from([DiskId(d)]));
 
         assert_eq!(
-            of(&four, 1),
+            preview(&four, 1),
             DrainPreview {
                 slots: 2,
                 bytes: 200,
@@ -121,7 +122,7 @@ mod tests {
 
         let mut three = cluster(&[1, 2, 3], &[&[1, 2, 3]]);
         assert_eq!(
-            of(&three, 1),
+            preview(&three, 1),
             DrainPreview {
                 slots: 1,
                 bytes: 100,
@@ -130,11 +131,11 @@ mod tests {
         );
 
         three.groups.clear();
-        assert_eq!(of(&three, 1), DrainPreview::default());
+        assert_eq!(preview(&three, 1), DrainPreview::default());
     }
 
     #[test]
-    fn a_restarting_disk_has_the_same_preview() {
+    fn restarting_disk_has_the_same_preview() {
         for (zones, stuck) in [(&[1, 2, 3, 4][..], 0), (&[1, 2, 3], 1)] {
             let mut all = cluster(zones, &[&[1, 2, 3]]);
             all.disks.get_mut(&DiskId(1)).unwrap().state = DiskState::Suspect;
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_on_its_way_is_no_obstacle() {
+    fn moves_in_flight_do_not_block_drain() {
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4]];
         let mut four = cluster(&[1, 2, 3, 4], rows);
         // A slot of the first replica set is moving from disk 4 to disk 1, and one of the last from disk 1 to
@@ -168,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drain_beside_another_one_is_looked_at_to_its_end() {
+    fn preview_accounts_for_concurrent_drains() {
         // With four nodes and three copies, one node can be drained but not two.
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4], &[1, 3, 4]];
         let mut four = cluster(&[1, 2, 3, 4], rows);

@@ -14,7 +14,7 @@ use wmall_proto::capacity::{
 use wmall_proto::{NodeName, ZoneName};
 
 use crate::capacity::{DiskSpace, PoolNeed, overall_ppm};
-use crate::savings::{DAY, Savings};
+use crate::savings::{DAY_MS, Savings};
 
 /// Maximum number of samples used per window, because the number of pairs is quadratic.
 const MAX_SAMPLES: usize = 200;
@@ -76,15 +76,15 @@ impl Trend {
     pub fn of(samples: &[UsageSample], savings: &Savings) -> Option<Self> {
         let last = samples.last().filter(|_| samples.len() >= MIN_SAMPLES)?;
         let [long, short] =
-            [30 * DAY, 7 * DAY].map(|days| slopes(samples, last.at_ms.saturating_sub(days)));
+            [30 * DAY_MS, 7 * DAY_MS].map(|days| slopes(samples, last.at_ms.saturating_sub(days)));
         let p50 = percentile(&long, 50)?;
         let p90 = percentile(&long, 90)?.max(percentile(&short, 90).unwrap_or(p50));
 
         Some(Self {
             samples: samples.len() as u32,
             span_ms: last.at_ms.saturating_sub(samples[0].at_ms),
-            per_day: p50 * DAY as f64,
-            per_day_p90: p90 * DAY as f64,
+            per_day: p50 * DAY_MS as f64,
+            per_day_p90: p90 * DAY_MS as f64,
             savings: savings.clone(),
         })
     }
@@ -115,7 +115,7 @@ impl Trend {
         let days = self
             .savings
             .daily_growth(self.per_day, self.span_ms)
-            .take(within_ms.div_ceil(DAY) as usize);
+            .take(within_ms.div_ceil(DAY_MS) as usize);
         let sums = days.scan(0.0, |sum, growth| {
             *sum += growth;
             Some(*sum)
@@ -154,9 +154,9 @@ impl Trend {
             ]
             .map(crossing)
             .into(),
-            peers: peers(
+            peers: peer_advice(
                 space,
-                self.peak_growth(90 * DAY) / needed_bytes.max(1) as f64,
+                self.peak_growth(90 * DAY_MS) / needed_bytes.max(1) as f64,
             )?,
         })
     }
@@ -214,7 +214,7 @@ pub fn median_node_bytes(disks: &[DiskSpace]) -> Option<u64> {
 
 /// Returns how many nodes of the median size must be added to be below the warning level, both now and after
 /// the data has grown by the fraction `growth`.
-fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
+fn peer_advice(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
     let peer_bytes = median_node_bytes(space.disks)?;
     let grown: Vec<PoolNeed> = space
         .pools
@@ -225,8 +225,8 @@ fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
         })
         .collect();
 
-    let now = peers_for(space.disks, space.pools, peer_bytes);
-    let in_90_days = peers_for(space.disks, &grown, peer_bytes);
+    let now = count_nodes_to_add(space.disks, space.pools, peer_bytes);
+    let in_90_days = count_nodes_to_add(space.disks, &grown, peer_bytes);
     Some(PeerAdvice {
         peer_bytes,
         now,
@@ -234,7 +234,7 @@ fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
     })
 }
 
-fn peers_for(disks: &[DiskSpace], pools: &[PoolNeed], peer_bytes: u64) -> Option<u32> {
+fn count_nodes_to_add(disks: &[DiskSpace], pools: &[PoolNeed], peer_bytes: u64) -> Option<u32> {
     nodes_to_add(disks, pools, peer_bytes).map(|zones| zones.len() as u32)
 }
 
@@ -258,19 +258,19 @@ pub fn nodes_to_add(
     // A missing node is best replaced in a zone that has lost all its nodes.
     let lacks_nodes = overall_ppm(&counting, pools) >= CapacityReport::NO_ROOM_PPM;
     let known = Vec::from_iter(disks.iter().filter(|disk| disk.counts || lacks_nodes));
-    let added = added_peers(&known, peer_bytes)?;
+    let added = hypothetical_nodes(&known, peer_bytes)?;
 
-    let mut few = 0;
+    let mut too_few = 0;
     let mut enough = added.len();
     if !is_enough(&added) {
         return None;
     }
-    while enough - few > 1 {
-        let middle = (few + enough) / 2;
+    while enough - too_few > 1 {
+        let middle = (too_few + enough) / 2;
         if is_enough(&added[..middle]) {
             enough = middle
         } else {
-            few = middle
+            too_few = middle
         }
     }
 
@@ -285,7 +285,7 @@ pub fn nodes_to_add(
 
 /// Returns `MAX_PEERS` hypothetical nodes. Each is added to the zone with the least capacity, as an operator
 /// would do.
-fn added_peers(disks: &[&DiskSpace], peer_bytes: u64) -> Option<Vec<DiskSpace>> {
+fn hypothetical_nodes(disks: &[&DiskSpace], peer_bytes: u64) -> Option<Vec<DiskSpace>> {
     let mut zones: BTreeMap<ZoneName, u64> = BTreeMap::new();
     for disk in disks {
         let bytes = zones.entry(disk.zone.clone()).or_default();
@@ -357,25 +357,25 @@ mod tests {
     fn steady(days: u64, per_day: u64) -> Vec<UsageSample> {
         let n = days * 4;
         let sample = |i: u64| UsageSample {
-            at_ms: (1000 + i) * DAY / 4,
+            at_ms: (1000 + i) * DAY_MS / 4,
             needed_bytes: 150 * GIB - (n - i) * per_day / 4,
         };
         (0..=n).map(sample).collect()
     }
 
-    fn days(f: &Forecast, i: usize, from: u64) -> Option<u64> {
-        f.crossings[i].p50_ms.map(|at| (at - from) / DAY)
+    fn days_until_crossing(f: &Forecast, i: usize, from: u64) -> Option<u64> {
+        f.crossings[i].p50_ms.map(|at| (at - from) / DAY_MS)
     }
 
     #[test]
-    fn steady_growth_leads_where_it_should() {
+    fn steady_growth_predicts_threshold_dates() {
         let samples = steady(10, 3 * GIB);
         let f = half_full(&samples).unwrap();
         let now = samples.last().unwrap().at_ms;
 
         // The thresholds are at 210, 255 and 300 GiB, and growth is 3 GiB per day.
         assert_eq!(
-            [0, 1, 2].map(|i| days(&f, i, now)),
+            [0, 1, 2].map(|i| days_until_crossing(&f, i, now)),
             [Some(20), Some(35), Some(50)]
         );
         assert!(
@@ -383,7 +383,7 @@ mod tests {
             "{f:?}"
         );
         assert_eq!(
-            f.alarm_in_ms(now).map(|ms| ms / DAY),
+            f.alarm_in_ms(now).map(|ms| ms / DAY_MS),
             Some(20),
             "nothing varies"
         );
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_and_a_dip_do_not_move_the_median() {
+    fn outliers_do_not_move_the_median() {
         let mut samples = steady(10, 3 * GIB);
         samples[20].needed_bytes *= 3;
         samples[21].needed_bytes /= 5;
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_grow_is_never_full_and_too_little_says_nothing() {
+    fn no_dates_without_growth_or_enough_samples() {
         let f = half_full(&steady(10, 0)).unwrap();
         assert!(
             f.crossings.iter().all(|c| c.p50_ms.is_none() && !c.reached),
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn a_week_that_grows_faster_than_the_month_is_warned_of() {
+    fn fast_recent_growth_raises_p90() {
         let mut samples = steady(30, GIB);
         let from = samples.len() - 24;
         for (i, sample) in samples[from..].iter_mut().enumerate() {
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_reached_is_said_and_peers_are_counted_by_zones() {
+    fn forecast_reports_reached_levels_and_nodes_to_add() {
         let disks = disks(3, 100 * GIB);
         let pools = [PoolNeed {
             scheme: "3x".parse().unwrap(),
@@ -445,7 +445,7 @@ mod tests {
         let report = capacity(&disks, &pools);
         let samples: Vec<UsageSample> = (0..20)
             .map(|i| UsageSample {
-                at_ms: i * DAY,
+                at_ms: i * DAY_MS,
                 needed_bytes: 270 * GIB,
             })
             .collect();
@@ -478,19 +478,19 @@ mod tests {
             scheme: "3x".parse().unwrap(),
             bytes: 1 << 60,
         }];
-        assert_eq!(peers_for(&[], &pools, GIB), None);
+        assert_eq!(count_nodes_to_add(&[], &pools, GIB), None);
 
         let disks: Vec<DiskSpace> = (1..=3u32).map(|n| disk_of(n, GIB)).collect();
-        assert_eq!(peers_for(&disks, &pools, GIB), None);
+        assert_eq!(count_nodes_to_add(&disks, &pools, GIB), None);
 
         let small = [PoolNeed {
             bytes: GIB,
             ..pools[0]
         }];
         // 3 GiB out of 5 is below 0.7, so two more nodes are enough.
-        assert_eq!(peers_for(&disks, &small, GIB), Some(2));
+        assert_eq!(count_nodes_to_add(&disks, &small, GIB), Some(2));
         assert_eq!(
-            peers_for(
+            count_nodes_to_add(
                 &disks,
                 &[PoolNeed {
                     bytes: 1,

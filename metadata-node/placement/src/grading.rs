@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn margins_are_the_losses_that_a_chunk_survives() {
+    fn margin_counts_survivable_losses() {
         let margin = |scheme: &str, states| margin(scheme.parse().unwrap(), &facts(states));
         assert_eq!(
             ["LLL", "LLs", "Lmm", "ssm"].map(|s| margin("3x", s)),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn grades_by_the_book() {
+    fn grades_follow_piece_states() {
         use Grade::*;
         let table = [
             ("3x", "LLL", Stable),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tally_counts_exceptions_apart() {
+    fn tally_grades_ticketed_chunks_separately() {
         let group = GroupFacts {
             scheme: "3x".parse().unwrap(),
             rule_kept: true,

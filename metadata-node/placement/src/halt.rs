@@ -21,7 +21,7 @@ pub struct Halt {
 
 /// Detects a mass failure: more than one entire zone, or more than a quarter of the disks, marked down within
 /// `together_ms`. A single node never counts, or small clusters could never repair.
-pub(crate) fn vanished_together(snapshot: &Snapshot, together_ms: u64) -> Option<Halt> {
+pub(crate) fn detect_mass_failure(snapshot: &Snapshot, together_ms: u64) -> Option<Halt> {
     let in_use: BTreeSet<DiskId> = snapshot
         .groups
         .iter()
@@ -83,7 +83,7 @@ pub(crate) fn is_newly_down(fact: &DiskFact, now_ms: u64, together_ms: u64) -> b
 /// Returns whether so many disks are unresponsive that none should be replaced before its grace period ends.
 /// Newly down disks count too, because disks that disappear together are marked down at slightly different
 /// times.
-pub(crate) fn suspect_together(snapshot: &Snapshot, together_ms: u64) -> bool {
+pub(crate) fn is_mass_failure_suspected(snapshot: &Snapshot, together_ms: u64) -> bool {
     let in_use: BTreeSet<DiskId> = snapshot
         .groups
         .iter()

@@ -12,7 +12,7 @@ use crate::repair::{Policy, plan_repairs};
 use crate::snapshot::{DiskFact, DiskState, GroupFact, Snapshot};
 
 /// Maximum number of planning rounds. Any imbalance that remains after them is left as it is.
-const MAX_PLANS: usize = 64;
+const MAX_ROUNDS: usize = 64;
 
 /// The predicted effect of a layout change on one disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -90,7 +90,7 @@ pub fn settle(drafted: &mut Snapshot, has_time: &dyn Fn() -> bool) -> Option<u64
     };
 
     let mut stuck = 0;
-    for _ in 0..MAX_PLANS {
+    for _ in 0..MAX_ROUNDS {
         has_time().then_some(())?;
         let plan = plan_repairs(drafted, &policy, &all);
         stuck = plan.stuck.values().sum();
@@ -106,14 +106,14 @@ pub fn settle(drafted: &mut Snapshot, has_time: &dyn Fn() -> bool) -> Option<u64
             let Some(group) = at.ok().and_then(|at| drafted.groups.get_mut(at)) else {
                 continue;
             };
-            arrive(&mut drafted.disks, group, planned);
+            complete_move(&mut drafted.disks, group, planned);
         }
     }
     Some(stuck)
 }
 
 /// Applies a move as if it had completed, and updates the free space of both disks.
-pub(crate) fn arrive(
+pub(crate) fn complete_move(
     disks: &mut BTreeMap<DiskId, DiskFact>,
     group: &mut GroupFact,
     planned: &PlannedMove,
@@ -127,11 +127,11 @@ pub(crate) fn arrive(
     slot.piece = PieceState::Live;
     slot.sources.clear();
 
-    for (disk, gives) in [(planned.from, true), (planned.to, false)] {
+    for (disk, is_source) in [(planned.from, true), (planned.to, false)] {
         if let Some(fact) = disks.get_mut(&disk) {
             for room in [&mut fact.free_bytes, &mut fact.last_bytes] {
                 let bytes = group.slot_bytes;
-                *room = if gives {
+                *room = if is_source {
                     room.saturating_add(bytes)
                 } else {
                     room.saturating_sub(bytes)
@@ -155,13 +155,13 @@ fn compare(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
             let moves = from.disk != to.disk;
             let bytes = if moves { old.slot_bytes } else { 0 };
 
-            let leaves = preview.disks.entry(from.disk).or_default();
-            leaves.slots += 1;
-            leaves.bytes_out += bytes;
+            let source = preview.disks.entry(from.disk).or_default();
+            source.slots += 1;
+            source.bytes_out += bytes;
 
-            let comes = preview.disks.entry(to.disk).or_default();
-            comes.draft_slots += 1;
-            comes.bytes_in += bytes;
+            let destination = preview.disks.entry(to.disk).or_default();
+            destination.draft_slots += 1;
+            destination.bytes_in += bytes;
 
             preview.slots += u64::from(moves);
             preview.bytes += bytes;
@@ -190,7 +190,7 @@ mod tests {
     use crate::repair::tests::cluster;
 
     #[test]
-    fn a_layout_is_previewed_to_its_end_and_moves_no_more_than_it_must() {
+    fn preview_balances_with_minimal_moves() {
         // Twelve single-copy placement groups, all on two of the three disks.
         let rows: Vec<Vec<u32>> = (0..12).map(|i| vec![1 + i % 2]).collect();
         let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_gets_nothing_has_a_reason() {
+    fn preview_explains_disks_without_slots() {
         let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3]]);
         let why = |c: &Snapshot| {
             preview_layout(c, &Drafted::default()).disks[&DiskId(4)]

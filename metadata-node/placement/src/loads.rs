@@ -8,12 +8,12 @@ use wmall_proto::exact::lower;
 use wmall_proto::pg::PgKey;
 use wmall_proto::{DiskId, NodeName, PoolId};
 
-use crate::budget::{Budget, counted};
+use crate::budget::{Budget, charged_bytes};
 use crate::plan::Reason;
 use crate::snapshot::{DiskFact, DiskState, GroupFact, Snapshot};
 
 /// A disk may deviate from its fair share by the share divided by this (5%), or by one slot if that is more.
-const TOLERANCE: u64 = 20;
+const TOLERANCE_DIVISOR: u64 = 20;
 
 /// Slot counts, traffic in flight and free space for each disk.
 pub(crate) struct Loads {
@@ -24,9 +24,9 @@ pub(crate) struct Loads {
     /// Total weight of the disks that are neither down nor draining.
     weight: u64,
     /// Number of slots moving to each disk.
-    to: BTreeMap<DiskId, usize>,
+    moves_to: BTreeMap<DiskId, usize>,
     /// Number of slots moving from each disk.
-    from: BTreeMap<DiskId, usize>,
+    moves_from: BTreeMap<DiskId, usize>,
     budget: Budget,
     /// Bytes in flight to and from each disk and each node, as charged against the budget.
     bytes_to: BTreeMap<DiskId, u64>,
@@ -36,7 +36,7 @@ pub(crate) struct Loads {
     /// Bytes that each disk can still accept.
     free: BTreeMap<DiskId, u64>,
     /// Bytes that each disk can still accept for lost slots.
-    last: BTreeMap<DiskId, u64>,
+    free_for_repair: BTreeMap<DiskId, u64>,
 }
 
 impl Loads {
@@ -49,8 +49,8 @@ impl Loads {
             slots: BTreeMap::new(),
             pools: BTreeMap::new(),
             weight: shares.map(|f| u64::from(f.candidate.weight)).sum(),
-            to: BTreeMap::new(),
-            from: BTreeMap::new(),
+            moves_to: BTreeMap::new(),
+            moves_from: BTreeMap::new(),
             budget: *budget,
             bytes_to: BTreeMap::new(),
             bytes_from: BTreeMap::new(),
@@ -61,7 +61,7 @@ impl Loads {
                 .iter()
                 .map(|(disk, fact)| (*disk, fact.free_bytes))
                 .collect(),
-            last: snapshot
+            free_for_repair: snapshot
                 .disks
                 .iter()
                 .map(|(disk, fact)| (*disk, fact.last_bytes))
@@ -92,23 +92,23 @@ impl Loads {
     }
 
     fn add_inbound(&mut self, disk: DiskId, node: Option<NodeName>, bytes: u64) {
-        *self.to.entry(disk).or_default() += 1;
-        *self.bytes_to.entry(disk).or_default() += counted(bytes, self.budget.disk_bytes);
-        let on_link = counted(bytes, self.budget.link_bytes);
+        *self.moves_to.entry(disk).or_default() += 1;
+        *self.bytes_to.entry(disk).or_default() += charged_bytes(bytes, self.budget.disk_bytes);
+        let on_link = charged_bytes(bytes, self.budget.link_bytes);
         node.into_iter()
             .for_each(|node| *self.link_to.entry(node).or_default() += on_link);
 
         // Reserve the space for the incoming pieces.
-        for room in [&mut self.free, &mut self.last] {
+        for room in [&mut self.free, &mut self.free_for_repair] {
             room.entry(disk)
                 .and_modify(|free| *free = free.saturating_sub(bytes));
         }
     }
 
     fn add_outbound(&mut self, disk: DiskId, node: Option<NodeName>, bytes: u64) {
-        *self.from.entry(disk).or_default() += 1;
-        *self.bytes_from.entry(disk).or_default() += counted(bytes, self.budget.disk_bytes);
-        let on_link = counted(bytes, self.budget.link_bytes);
+        *self.moves_from.entry(disk).or_default() += 1;
+        *self.bytes_from.entry(disk).or_default() += charged_bytes(bytes, self.budget.disk_bytes);
+        let on_link = charged_bytes(bytes, self.budget.link_bytes);
         node.into_iter()
             .for_each(|node| *self.link_from.entry(node).or_default() += on_link);
     }
@@ -129,17 +129,17 @@ impl Loads {
         self.link_from.get(node).copied().unwrap_or(0)
     }
 
-    pub(crate) fn to(&self, disk: DiskId) -> usize {
-        self.to.get(&disk).copied().unwrap_or(0)
+    pub(crate) fn moves_to(&self, disk: DiskId) -> usize {
+        self.moves_to.get(&disk).copied().unwrap_or(0)
     }
 
-    pub(crate) fn from(&self, disk: DiskId) -> usize {
-        self.from.get(&disk).copied().unwrap_or(0)
+    pub(crate) fn moves_from(&self, disk: DiskId) -> usize {
+        self.moves_from.get(&disk).copied().unwrap_or(0)
     }
 
     pub(crate) fn free(&self, disk: DiskId, reason: Reason) -> u64 {
         let room = if reason == Reason::Lost {
-            &self.last
+            &self.free_for_repair
         } else {
             &self.free
         };
@@ -152,11 +152,13 @@ impl Loads {
 
     /// Records a planned move between two disks, each given with its node. `from_node` is `None` if the
     /// source sends no data.
-    pub(crate) fn moved(
+    pub(crate) fn record_move(
         &mut self,
         group: &GroupFact,
-        (from, from_node): (DiskId, Option<NodeName>),
-        (to, to_node): (DiskId, Option<NodeName>),
+        from: DiskId,
+        from_node: Option<NodeName>,
+        to: DiskId,
+        to_node: Option<NodeName>,
     ) {
         let pool = group.key.0;
         self.slots
@@ -196,7 +198,7 @@ impl Loads {
         disks.any(|f| {
             pools
                 .iter()
-                .any(|&pool| self.excess(pool, f).abs() > self.allowed(pool, f))
+                .any(|&pool| self.excess(pool, f).abs() > self.tolerance(pool, f))
         })
     }
 
@@ -223,8 +225,8 @@ impl Loads {
     }
 
     /// Returns how far a disk may deviate from its fair share, in the same unit as `share`.
-    fn allowed(&self, pool: PoolId, disk: &DiskFact) -> i128 {
-        (self.share(pool, disk) / i128::from(TOLERANCE)).max(i128::from(self.weight.max(1)))
+    fn tolerance(&self, pool: PoolId, disk: &DiskFact) -> i128 {
+        (self.share(pool, disk) / i128::from(TOLERANCE_DIVISOR)).max(i128::from(self.weight.max(1)))
     }
 
     /// Returns whether `from` is above its fair share and `to` is below its own, each by more than half a
@@ -242,7 +244,8 @@ impl Loads {
     pub(crate) fn evens_out(&self, pool: PoolId, from: &DiskFact, to: &DiskFact) -> bool {
         let above = self.excess(pool, from);
         let below = self.excess(pool, to);
-        let off = above > self.allowed(pool, from) || -below > self.allowed(pool, to);
-        above - below > i128::from(self.weight.max(1)) && off
+        let exceeds_tolerance =
+            above > self.tolerance(pool, from) || -below > self.tolerance(pool, to);
+        above - below > i128::from(self.weight.max(1)) && exceeds_tolerance
     }
 }

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_counts_what_is_missing() {
+    fn too_few_nodes_error_has_counts() {
         let two = candidates(&[(1, 1), (1, 1), (2, 0)]);
         assert_eq!(
             propose_rows(&two, 3, 4, 0),
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_the_same_every_time_and_differ_by_salt() {
+    fn rows_are_deterministic_per_salt() {
         let five = candidates(&[(1, 1), (1, 2), (2, 3), (2, 1), (3, 1)]);
         assert_eq!(propose_rows(&five, 3, 6, 1), propose_rows(&five, 3, 6, 1));
         assert_ne!(propose_rows(&five, 3, 6, 1), propose_rows(&five, 3, 6, 2));
@@ -180,7 +180,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(128))]
         #[test]
-        fn every_row_keeps_the_rule_and_no_row_is_refused_that_fits(
+        fn rows_obey_zone_rule_whenever_feasible(
             spec in proptest::collection::vec((0u32..4, 0u32..4), 1..12),
             width in 1usize..7,
         ) {

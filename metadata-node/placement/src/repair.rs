@@ -18,7 +18,7 @@ use wmall_proto::chunk::PieceState;
 use wmall_proto::pg::{MAX_SOURCES, PgKey};
 
 use crate::budget::{Budget, BudgetShare, fits};
-use crate::halt::{is_newly_down, suspect_together, vanished_together};
+use crate::halt::{detect_mass_failure, is_mass_failure_suspected, is_newly_down};
 use crate::loads::Loads;
 use crate::plan::{PlannedMove, Reason, RepairPlan};
 use crate::snapshot::{DiskFact, DiskState, GroupFact, SlotFact, Snapshot};
@@ -45,7 +45,8 @@ struct NeededMove<'a> {
 /// Returns the next moves. Idempotent: once the moves are applied to the replica sets, the same cluster state
 /// yields no further moves for those slots.
 pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> RepairPlan {
-    let halted = vanished_together(snapshot, policy.together_ms).filter(|_| !policy.override_halt);
+    let halted =
+        detect_mass_failure(snapshot, policy.together_ms).filter(|_| !policy.override_halt);
     if halted.is_some() {
         return RepairPlan {
             halted,
@@ -53,45 +54,46 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
         };
     }
 
-    let hasty = !policy.override_halt && suspect_together(snapshot, policy.together_ms);
+    let suspects_mass_failure =
+        !policy.override_halt && is_mass_failure_suspected(snapshot, policy.together_ms);
     let mut plan = RepairPlan::default();
     let mut planner = Planner {
         snapshot,
         policy,
         budget,
-        hasty,
+        suspects_mass_failure,
         loads: Loads::of(snapshot, budget),
     };
 
-    let mut wants: Vec<NeededMove<'_>> = snapshot
+    let mut needed_moves: Vec<NeededMove<'_>> = snapshot
         .groups
         .iter()
-        .flat_map(|g| planner.wants(g))
+        .flat_map(|g| planner.needed_moves(g))
         .collect();
-    wants.sort_by_key(|w| (w.rank, w.group.key, w.slot));
+    needed_moves.sort_by_key(|w| (w.rank, w.group.key, w.slot));
 
     // Move only one slot per replica set, even if several are lost. A second move would have to be planned
     // against the next version of the set.
     let mut touched: BTreeSet<PgKey> = BTreeSet::new();
-    for want in wants {
-        let reason = want.rank.3;
-        if touched.contains(&want.group.key) {
+    for needed in needed_moves {
+        let reason = needed.rank.3;
+        if touched.contains(&needed.group.key) {
             *plan.waiting.entry(reason).or_default() += 1;
             continue;
         }
 
-        match planner.place(&want) {
-            Placed::On(to) => {
-                touched.insert(want.group.key);
+        match planner.choose_destination(&needed) {
+            Destination::On(to) => {
+                touched.insert(needed.group.key);
                 plan.moves
-                    .push(planner.charge(want.group, want.slot, to, reason));
+                    .push(planner.charge_move(needed.group, needed.slot, to, reason));
             }
-            Placed::Later => *plan.waiting.entry(reason).or_default() += 1,
-            Placed::Nowhere => {
+            Destination::Later => *plan.waiting.entry(reason).or_default() += 1,
+            Destination::Nowhere => {
                 *plan.stuck.entry(reason).or_default() += 1;
                 *plan
                     .stuck_on
-                    .entry(want.group.slots[want.slot].disk)
+                    .entry(needed.group.slots[needed.slot].disk)
                     .or_default() += 1;
             }
         }
@@ -109,7 +111,7 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
 }
 
 /// The result of choosing a destination for a slot.
-enum Placed {
+enum Destination {
     On(DiskId),
     /// A destination exists, but the move must wait for other moves to finish.
     Later,
@@ -122,7 +124,7 @@ struct Planner<'a> {
     policy: &'a Policy,
     budget: &'a Budget,
     /// Whether so many disks are suspect that none may be replaced before its grace period ends.
-    hasty: bool,
+    suspects_mass_failure: bool,
     loads: Loads,
 }
 
@@ -132,8 +134,8 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the slots of a placement group that need to move.
-    fn wants(&self, group: &'a GroupFact) -> Vec<NeededMove<'a>> {
-        let live = group.live();
+    fn needed_moves(&self, group: &'a GroupFact) -> Vec<NeededMove<'a>> {
+        let live = group.live_pieces();
         // A placement group with too few readable pieces cannot be rebuilt. An empty one needs no source.
         if self.readable(group) < group.needed && group.slot_bytes > 0 {
             return Vec::new();
@@ -144,7 +146,7 @@ impl<'a> Planner<'a> {
         } else {
             group.slots.len()
         };
-        let breach = self.breach(group);
+        let breach = self.zone_rule_violation(group);
 
         let reason = |slot: usize| {
             let fact = self.disk(group.slots[slot].disk);
@@ -155,7 +157,9 @@ impl<'a> Planner<'a> {
                 // Skip the grace period if one more failure would lose data, unless the slot is still moving
                 // to this disk: that move would only start over.
                 DiskState::Suspect
-                    if margin == 0 && !self.hasty && group.slots[slot].sources.is_empty() =>
+                    if margin == 0
+                        && !self.suspects_mass_failure
+                        && group.slots[slot].sources.is_empty() =>
                 {
                     Some(Reason::Lost)
                 }
@@ -165,7 +169,9 @@ impl<'a> Planner<'a> {
                         fact.is_some_and(|f| f.free_bytes == 0) && group.slots[slot].arriving;
                     full.then_some(Reason::Drain)
                 }
-                DiskState::Up if fact.is_some_and(DiskFact::leaves) => Some(Reason::Drain),
+                DiskState::Up if fact.is_some_and(DiskFact::should_be_emptied) => {
+                    Some(Reason::Drain)
+                }
                 DiskState::Up if breach == Some(slot) => Some(Reason::ZoneRule),
                 _ => None,
             }
@@ -173,7 +179,7 @@ impl<'a> Planner<'a> {
 
         let want = |slot: usize| {
             let reason = reason(slot)?;
-            let hazard = Reverse(choose(live, margin + 1));
+            let hazard = Reverse(binomial(live, margin + 1));
             let rank = (
                 reason != Reason::Lost,
                 margin,
@@ -189,9 +195,9 @@ impl<'a> Planner<'a> {
     /// Counts the slots that are readable from their own disk or from a source disk. A slot whose destination
     /// died during a move is still readable at its source.
     fn readable(&self, group: &GroupFact) -> usize {
-        let answers = |disk: &DiskId| self.disk(*disk).is_some_and(|f| f.state == DiskState::Up);
+        let is_up = |disk: &DiskId| self.disk(*disk).is_some_and(|f| f.state == DiskState::Up);
         let is_readable =
-            |s: &&SlotFact| s.piece == PieceState::Live || s.sources.iter().any(answers);
+            |s: &&SlotFact| s.piece == PieceState::Live || s.sources.iter().any(is_up);
         group.slots.iter().filter(is_readable).count()
     }
 
@@ -202,7 +208,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns a slot that violates the zone rule within its replica set, if any.
-    fn breach(&self, group: &GroupFact) -> Option<usize> {
+    fn zone_rule_violation(&self, group: &GroupFact) -> Option<usize> {
         let rule = ZoneRule::new(group.slots.len(), self.snapshot.zones);
         let row: Vec<&Candidate> = group
             .slots
@@ -215,45 +221,45 @@ impl<'a> Planner<'a> {
         }
         (0..row.len())
             .rev()
-            .find(|&slot| !rule.allows(&without(&row, slot), row[slot]))
+            .find(|&slot| !rule.allows(&without_slot(&row, slot), row[slot]))
     }
 
     /// Chooses the destination for a slot: the least loaded disk relative to its weight, under the zone rule
     /// whenever possible.
-    fn place(&self, want: &NeededMove<'a>) -> Placed {
-        let group = want.group;
-        let reason = want.rank.3;
-        let from = group.slots[want.slot].disk;
-        let answers = self.disk(from).is_some_and(|f| f.state == DiskState::Up);
-        if answers && !self.has_outbound_budget(from, group.slot_bytes) {
-            return Placed::Later;
+    fn choose_destination(&self, needed: &NeededMove<'a>) -> Destination {
+        let group = needed.group;
+        let reason = needed.rank.3;
+        let from = group.slots[needed.slot].disk;
+        let is_source_up = self.disk(from).is_some_and(|f| f.state == DiskState::Up);
+        if is_source_up && !self.has_outbound_budget(from, group.slot_bytes) {
+            return Destination::Later;
         }
 
         // With too few live pieces, the source may lack them too and the move may take long. Treat it as
         // non-urgent.
-        let part = if group.live() < group.needed {
+        let part = if group.live_pieces() < group.needed {
             BudgetShare::Half
         } else {
-            BudgetShare::of(reason, want.rank.1)
+            BudgetShare::of(reason, needed.rank.1)
         };
 
         let others: Vec<&Candidate> = (0..group.slots.len())
-            .filter(|&slot| slot != want.slot)
+            .filter(|&slot| slot != needed.slot)
             .filter_map(|slot| self.disk(group.slots[slot].disk).map(|f| &f.candidate))
             .collect();
         // The source of another moving slot still holds pieces of the same chunks.
         let others_sources: BTreeSet<_> = (0..group.slots.len())
-            .filter(|&slot| slot != want.slot)
+            .filter(|&slot| slot != needed.slot)
             .flat_map(|slot| &group.slots[slot].sources)
             .filter_map(|source| self.disk(*source).map(|f| &f.candidate.node))
             .collect();
 
         let strict = ZoneRule::new(group.slots.len(), self.snapshot.zones);
         // A slot that already has the maximum number of sources can only move back to one of them.
-        let sources = &group.slots[want.slot].sources;
+        let sources = &group.slots[needed.slot].sources;
         let full = sources.len() >= MAX_SOURCES;
-        let fits_at_all = |f: &DiskFact, rule: &ZoneRule| {
-            f.takes()
+        let is_eligible = |f: &DiskFact, rule: &ZoneRule| {
+            f.accepts_slots()
                 && f.candidate.disk != from
                 && (!full || sources.contains(&f.candidate.disk))
                 && self.loads.free(f.candidate.disk, reason) >= group.slot_bytes
@@ -267,11 +273,15 @@ impl<'a> Planner<'a> {
             .disk(from)
             .and_then(|f| f.successor)
             .and_then(|disk| self.disk(disk));
-        if let Some(successor) = successor.filter(|f| fits_at_all(f, &strict)) {
+        if let Some(successor) = successor.filter(|f| is_eligible(f, &strict)) {
             let disk = successor.candidate.disk;
-            let now =
+            let can_start =
                 self.has_inbound_budget(successor, group.slot_bytes, part) && !is_source(successor);
-            return if now { Placed::On(disk) } else { Placed::Later };
+            return if can_start {
+                Destination::On(disk)
+            } else {
+                Destination::Later
+            };
         }
 
         // Only a lost slot may be placed in violation of the zone rule.
@@ -283,21 +293,21 @@ impl<'a> Planner<'a> {
         ];
         let tries = if reason == Reason::Lost { 2 } else { 1 };
         for rule in &rules[..tries] {
-            let fits = |f: &&DiskFact| fits_at_all(f, rule) && !is_source(f);
+            let fits = |f: &&DiskFact| is_eligible(f, rule) && !is_source(f);
             let fitting: Vec<&DiskFact> = self.snapshot.disks.values().filter(fits).collect();
-            let within = |f: &&&DiskFact| self.has_inbound_budget(f, group.slot_bytes, part);
+            let has_budget = |f: &&&DiskFact| self.has_inbound_budget(f, group.slot_bytes, part);
 
             // Prefer a disk below its fair share, where the slot can stay. Consider only disks with budget
             // left, so that the slot never waits for a disk that may be stalled.
-            let settled = |f: &DiskFact| !self.loads.is_below_share(group.key.0, f);
-            let best = fitting.iter().filter(within).min_by(|a, b| {
-                settled(a)
-                    .cmp(&settled(b))
+            let has_fair_share = |f: &DiskFact| !self.loads.is_below_share(group.key.0, f);
+            let best = fitting.iter().filter(has_budget).min_by(|a, b| {
+                has_fair_share(a)
+                    .cmp(&has_fair_share(b))
                     .then_with(|| self.loads.compare(group.key, a, b))
             });
             match best {
-                Some(best) => return Placed::On(best.candidate.disk),
-                None if !fitting.is_empty() => return Placed::Later,
+                Some(best) => return Destination::On(best.candidate.disk),
+                None if !fitting.is_empty() => return Destination::Later,
                 None => {}
             }
         }
@@ -305,39 +315,39 @@ impl<'a> Planner<'a> {
         // If the only eligible disks are on nodes that other slots are moving from, wait until they have
         // released their pieces.
         let rule = &rules[tries - 1];
-        if self.snapshot.disks.values().any(|f| fits_at_all(f, rule)) {
-            Placed::Later
+        if self.snapshot.disks.values().any(|f| is_eligible(f, rule)) {
+            Destination::Later
         } else {
-            Placed::Nowhere
+            Destination::Nowhere
         }
     }
 
     /// Returns whether the inbound budgets of the disk and its node allow another slot of `bytes`.
     fn has_inbound_budget(&self, to: &DiskFact, bytes: u64, part: BudgetShare) -> bool {
         let Candidate { disk, node, .. } = &to.candidate;
-        let more = |under_way: u64, all: u64| fits(under_way, bytes, part.take(all), all);
+        let has_room = |under_way: u64, all: u64| fits(under_way, bytes, part.take(all), all);
         let bytes_fit = || {
-            more(self.loads.bytes_to(*disk), self.budget.disk_bytes)
-                && more(self.loads.link_to(node), self.budget.link_bytes)
+            has_room(self.loads.bytes_to(*disk), self.budget.disk_bytes)
+                && has_room(self.loads.link_to(node), self.budget.link_bytes)
         };
 
-        let slots_fit = (self.loads.to(*disk) as u64) < part.take(self.budget.to_disk as u64);
+        let slots_fit = (self.loads.moves_to(*disk) as u64) < part.take(self.budget.to_disk as u64);
         slots_fit && (part != BudgetShare::Half || bytes_fit())
     }
 
     /// Returns whether the outbound budgets of the disk and its node allow another slot of `bytes`.
     fn has_outbound_budget(&self, from: DiskId, bytes: u64) -> bool {
-        let more = |under_way: u64, all: u64| fits(under_way, bytes, all, all);
+        let has_room = |under_way: u64, all: u64| fits(under_way, bytes, all, all);
         let link = self
             .disk(from)
             .map_or(0, |f| self.loads.link_from(&f.candidate.node));
-        self.loads.from(from) < self.budget.from_disk
-            && more(self.loads.bytes_from(from), self.budget.disk_bytes)
-            && more(link, self.budget.link_bytes)
+        self.loads.moves_from(from) < self.budget.from_disk
+            && has_room(self.loads.bytes_from(from), self.budget.disk_bytes)
+            && has_room(link, self.budget.link_bytes)
     }
 
     /// Charges a move to the loads of both disks, and returns the move.
-    fn charge(
+    fn charge_move(
         &mut self,
         group: &GroupFact,
         slot: usize,
@@ -345,12 +355,14 @@ impl<'a> Planner<'a> {
         reason: Reason,
     ) -> PlannedMove {
         let from = group.slots[slot].disk;
-        let answers = self.disk(from).is_some_and(|f| f.state == DiskState::Up);
+        let is_source_up = self.disk(from).is_some_and(|f| f.state == DiskState::Up);
         let node = |disk: DiskId| self.disk(disk).map(|f| f.candidate.node.clone());
-        self.loads.moved(
+        self.loads.record_move(
             group,
-            (from, answers.then(|| node(from)).flatten()),
-            (to, node(to)),
+            from,
+            is_source_up.then(|| node(from)).flatten(),
+            to,
+            node(to),
         );
 
         let key = group.key;
@@ -369,13 +381,13 @@ impl<'a> Planner<'a> {
 /// Returns the binomial coefficient. The planner uses it to count the combinations of failures that lose
 /// data, as a proxy for the expected time to loss at equal margin: a wide erasure code with one spare shard
 /// is at more risk than two copies.
-fn choose(n: usize, k: usize) -> u128 {
+fn binomial(n: usize, k: usize) -> u128 {
     (0..k).fold(1, |ways, i| {
         ways * n.saturating_sub(i) as u128 / (i as u128 + 1)
     })
 }
 
-fn without<'c>(row: &[&'c Candidate], slot: usize) -> Vec<&'c Candidate> {
+fn without_slot<'c>(row: &[&'c Candidate], slot: usize) -> Vec<&'c Candidate> {
     row.iter()
         .enumerate()
         .filter(|&(i, _)| i != slot)

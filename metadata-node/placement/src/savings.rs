@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-pub(crate) const DAY: u64 = 86_400_000;
+pub(crate) const DAY_MS: u64 = 86_400_000;
 /// How far ahead a forecast reaches, in days.
 pub(crate) const HORIZON_DAYS: u64 = 100 * 365;
 /// Objects younger than this, in milliseconds, are used to estimate the savings on future uploads.
-pub(crate) const RECENT: u64 = 30 * DAY;
+pub(crate) const RECENT_MS: u64 = 30 * DAY_MS;
 
 /// The bytes that lifecycle rules will free. A move to a more redundant pool counts as negative.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,14 +21,14 @@ pub struct Savings {
 impl Savings {
     /// Records that an object of `age_ms` frees `bytes` at the age `due_ms`.
     pub fn add(&mut self, age_ms: u64, due_ms: u64, bytes: i64) {
-        if age_ms < due_ms && due_ms / DAY < HORIZON_DAYS {
+        if age_ms < due_ms && due_ms / DAY_MS < HORIZON_DAYS {
             *self
                 .stored
-                .entry((due_ms - age_ms).div_ceil(DAY))
+                .entry((due_ms - age_ms).div_ceil(DAY_MS))
                 .or_default() += bytes;
         }
-        if age_ms < RECENT {
-            *self.recent.entry(due_ms.div_ceil(DAY)).or_default() += bytes;
+        if age_ms < RECENT_MS {
+            *self.recent.entry(due_ms.div_ceil(DAY_MS)).or_default() += bytes;
         }
     }
 
@@ -46,12 +46,12 @@ impl Savings {
 
     /// Yields the growth on each coming day, if uploads add `per_day` bytes and the recent objects arrived in `span_ms`.
     pub(crate) fn daily_growth(&self, per_day: f64, span_ms: u64) -> impl Iterator<Item = f64> {
-        let days = span_ms.clamp(1, RECENT) as f64 / DAY as f64;
-        (0..HORIZON_DAYS).scan(0.0, move |of_future, day| {
+        let days = span_ms.clamp(1, RECENT_MS) as f64 / DAY_MS as f64;
+        (0..HORIZON_DAYS).scan(0.0, move |future_savings, day| {
             let on_day =
                 |bytes: &BTreeMap<u64, i64>| bytes.get(&day).map_or(0.0, |bytes| *bytes as f64);
-            *of_future += on_day(&self.recent) / days;
-            Some(per_day - of_future.min(per_day.max(0.0)) - on_day(&self.stored))
+            *future_savings += on_day(&self.recent) / days;
+            Some(per_day - future_savings.min(per_day.max(0.0)) - on_day(&self.stored))
         })
     }
 
@@ -66,10 +66,10 @@ impl Savings {
             if last_change.is_none_or(|last| day as u64 > *last) {
                 let days = day as f64 + bytes / growth;
                 return (growth > 0.0 && days <= HORIZON_DAYS as f64)
-                    .then_some((days * DAY as f64) as u64);
+                    .then_some((days * DAY_MS as f64) as u64);
             }
             if growth > 0.0 && growth >= bytes {
-                return Some(((day as f64 + bytes / growth) * DAY as f64) as u64);
+                return Some(((day as f64 + bytes / growth) * DAY_MS as f64) as u64);
             }
             bytes -= growth;
         }
@@ -85,14 +85,14 @@ mod tests {
     /// for 30 days, and each frees `saved` bytes at the age of `due_days`.
     fn days(bytes: f64, due_days: u64, saved: i64) -> Option<u64> {
         let mut savings = Savings::default();
-        (0..30).for_each(|age| savings.add(age * DAY + DAY / 2, due_days * DAY, saved));
+        (0..30).for_each(|age| savings.add(age * DAY_MS + DAY_MS / 2, due_days * DAY_MS, saved));
         savings
-            .time_to_grow(bytes, 1000.0, RECENT)
-            .map(|ms| ms / DAY)
+            .time_to_grow(bytes, 1000.0, RECENT_MS)
+            .map(|ms| ms / DAY_MS)
     }
 
     #[test]
-    fn a_rule_slows_growth_only_from_its_age_on() {
+    fn rule_slows_growth_only_once_due() {
         assert_eq!(days(100_000.0, 90, 0), Some(100));
         assert_eq!(days(50_000.0, 90, 1000), Some(50));
         assert_eq!(days(100_000.0, 90, 500), Some(140));

@@ -75,12 +75,12 @@ impl DiskFact {
     }
 
     /// Returns whether the disk may receive slots.
-    pub(crate) fn takes(&self) -> bool {
+    pub(crate) fn accepts_slots(&self) -> bool {
         self.state == DiskState::Up && !self.draining && self.candidate.weight > 0
     }
 
     /// Returns whether the disk's slots should be moved off it.
-    pub(crate) fn leaves(&self) -> bool {
+    pub(crate) fn should_be_emptied(&self) -> bool {
         (self.draining && !self.drain_paused) || self.candidate.weight == 0
     }
 }
@@ -114,14 +114,14 @@ pub struct GroupFact {
 }
 
 impl GroupFact {
-    pub(crate) fn live(&self) -> usize {
+    pub(crate) fn live_pieces(&self) -> usize {
         self.slots
             .iter()
             .filter(|s| s.piece == PieceState::Live)
             .count()
     }
 
-    pub(crate) fn moves(&self) -> bool {
+    pub(crate) fn is_moving(&self) -> bool {
         self.slots.iter().any(|s| !s.sources.is_empty())
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use wmall_proto::status::BackupStatus;
 
 /// Maximum length in bytes of a stored failure reason, which is sent with every response to the leader.
-const MAX_REASON: usize = 200;
+const MAX_REASON_BYTES: usize = 200;
 
 /// Shared status of the backup task. Empty until the task starts, and always empty on a member without
 /// `[backup]`.
@@ -25,7 +25,7 @@ struct KnownBackups {
     /// Why the last attempt to write a backup failed. `None` if it succeeded.
     write_failed: Option<String>,
     /// Why the last scan of the backup directory failed. `None` if it succeeded.
-    look_failed: Option<String>,
+    scan_failed: Option<String>,
     /// Name of the last backup that failed verification, and the reason.
     damaged: Option<(String, String)>,
 }
@@ -41,7 +41,7 @@ impl BackupWatch {
         let newest_ms = None;
         let good_at = None;
         let write_failed = None;
-        let look_failed = None;
+        let scan_failed = None;
         let damaged = None;
         *self.lock() = Some(KnownBackups {
             every_ms,
@@ -49,26 +49,26 @@ impl BackupWatch {
             newest_ms,
             good_at,
             write_failed,
-            look_failed,
+            scan_failed,
             damaged,
         });
     }
 
     /// Records the result of a directory scan: the time of this member's newest backup, or an error.
-    pub(super) fn looked(&self, newest: Result<Option<u64>, String>) {
+    pub(super) fn record_scan(&self, newest: Result<Option<u64>, String>) {
         if let Some(known) = &mut *self.lock() {
             match newest {
                 Ok(newest) => {
                     known.newest_ms = newest;
-                    known.look_failed = None;
+                    known.scan_failed = None;
                 }
-                Err(why) => known.look_failed = Some(bounded(why)),
+                Err(why) => known.scan_failed = Some(truncate_reason(why)),
             }
         }
     }
 
     /// Records the result of an attempt to write a backup: its timestamp, or an error.
-    pub(super) fn wrote(&self, outcome: Result<u64, String>) {
+    pub(super) fn record_write(&self, outcome: Result<u64, String>) {
         if let Some(known) = &mut *self.lock() {
             match outcome {
                 Ok(at_ms) => {
@@ -76,13 +76,13 @@ impl BackupWatch {
                     known.write_failed = None;
                     known.good_at = Some(Instant::now());
                 }
-                Err(why) => known.write_failed = Some(bounded(why)),
+                Err(why) => known.write_failed = Some(truncate_reason(why)),
             }
         }
     }
 
     /// Records the result of verifying `file`.
-    pub(super) fn read_back(&self, file: String, outcome: Result<(), String>) {
+    pub(super) fn record_verification(&self, file: String, outcome: Result<(), String>) {
         if let Some(known) = &mut *self.lock() {
             if outcome.is_ok() {
                 known.good_at = Some(Instant::now());
@@ -104,15 +104,15 @@ impl BackupWatch {
     }
 
     /// Clears the damage report if the damaged file no longer exists.
-    pub(super) fn retain(&self, is_there: impl Fn(&str) -> bool) {
+    pub(super) fn forget_deleted_damage(&self, exists: impl Fn(&str) -> bool) {
         if let Some(known) = &mut *self.lock() {
-            known.damaged.take_if(|(file, _)| !is_there(file));
+            known.damaged.take_if(|(file, _)| !exists(file));
         }
     }
 
     /// Returns the time since a backup last passed verification, or `None` if none has since the process
     /// started.
-    pub(crate) fn since_good(&self) -> Option<Duration> {
+    pub(crate) fn since_last_verified(&self) -> Option<Duration> {
         self.lock().as_ref()?.good_at.map(|at| at.elapsed())
     }
 
@@ -128,11 +128,11 @@ impl BackupWatch {
         let failed = known
             .write_failed
             .clone()
-            .or_else(|| known.look_failed.clone());
+            .or_else(|| known.scan_failed.clone());
         let damaged = known
             .damaged
             .as_ref()
-            .map(|(file, why)| bounded(format!("{file}: {why}")));
+            .map(|(file, why)| truncate_reason(format!("{file}: {why}")));
         let age_ms = now_ms.saturating_sub(last_ms);
 
         Some(BackupStatus {
@@ -164,10 +164,10 @@ pub(super) fn is_due(
     }
 }
 
-/// Truncates a failure reason to `MAX_REASON` bytes, at a character boundary.
-fn bounded(mut why: String) -> String {
+/// Truncates a failure reason to `MAX_REASON_BYTES` bytes, at a character boundary.
+fn truncate_reason(mut why: String) -> String {
     why.truncate(
-        (0..=MAX_REASON)
+        (0..=MAX_REASON_BYTES)
             .rev()
             .find(|at| why.is_char_boundary(*at))
             .unwrap_or(0),
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_age_is_that_of_the_newest_file_and_reasons_come_and_go() {
+    fn status_tracks_newest_backup_and_failures() {
         let watch = BackupWatch::default();
         assert_eq!(watch.status(5), None, "no [backup]");
 
@@ -206,22 +206,22 @@ mod tests {
             "there has been none since the start"
         );
 
-        watch.looked(Ok(Some(900)));
+        watch.record_scan(Ok(Some(900)));
         assert_eq!(watch.status(1300), status(400, None));
 
-        watch.wrote(Err("full".into()));
-        watch.looked(Ok(Some(900)));
+        watch.record_write(Err("full".into()));
+        watch.record_scan(Ok(Some(900)));
         assert_eq!(
             watch.status(1300),
             status(400, Some("full")),
             "a look mends no write"
         );
 
-        watch.wrote(Ok(1300));
-        watch.looked(Err("gone".into()));
+        watch.record_write(Ok(1300));
+        watch.record_scan(Err("gone".into()));
         assert_eq!(watch.status(1310), status(10, Some("gone")));
 
-        watch.looked(Ok(None));
+        watch.record_scan(Ok(None));
         assert_eq!(
             watch.status(1310),
             status(310, None),
@@ -230,29 +230,29 @@ mod tests {
 
         let damaged = || watch.status(1310).unwrap().damaged;
         let before = watch
-            .since_good()
+            .since_last_verified()
             .expect("the last one was read back when it was written");
-        watch.read_back("a.snap".into(), Err("its hash is another".into()));
+        watch.record_verification("a.snap".into(), Err("its hash is another".into()));
         assert!(
-            watch.since_good() >= Some(before),
+            watch.since_last_verified() >= Some(before),
             "a damaged file is no good one"
         );
 
-        watch.read_back("b.snap".into(), Ok(()));
+        watch.record_verification("b.snap".into(), Ok(()));
         assert_eq!(damaged().unwrap(), "a.snap: its hash is another");
 
-        watch.retain(|file| file == "b.snap");
+        watch.forget_deleted_damage(|file| file == "b.snap");
         assert_eq!(damaged(), None);
 
-        watch.wrote(Err("ä".repeat(MAX_REASON)));
+        watch.record_write(Err("ä".repeat(MAX_REASON_BYTES)));
         assert_eq!(
             watch.status(1310).unwrap().failed.unwrap().len(),
-            MAX_REASON
+            MAX_REASON_BYTES
         );
     }
 
     #[test]
-    fn a_file_is_due_by_the_newest_one_and_not_by_the_start() {
+    fn schedule_follows_newest_backup() {
         let hour = 3_600_000;
         let due = |now, newest, since_try, failed| is_due(hour, now, newest, (since_try, failed));
         assert!(!due(hour, Some(1), 5000, false) && due(hour + 1, Some(1), 5000, false));

@@ -9,19 +9,19 @@ use wmall_dashboard::{BlockFacts, Validator, ValidatorAnswer};
 use wmall_proto::health::Finding;
 use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus};
 
-/// Polling interval while the dashboard is being viewed. `IDLE` applies otherwise.
-const LIVE: Duration = Duration::from_secs(1);
-const IDLE: Duration = Duration::from_secs(15);
+/// Polling interval while the dashboard is being viewed. `IDLE_INTERVAL` applies otherwise.
+const LIVE_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_INTERVAL: Duration = Duration::from_secs(15);
 /// Age at which a cached response is no longer shown.
-const OLD: Duration = Duration::from_secs(10);
+const MAX_AGE: Duration = Duration::from_secs(10);
 /// How long a page waits for a poll when no recent response is cached.
-const PATIENCE: Duration = Duration::from_millis(500);
+const PAGE_WAIT: Duration = Duration::from_millis(500);
 /// Timeout for a request to a validator.
-const LIMIT: Duration = Duration::from_secs(3);
-const PROOF_LIMIT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const PROOF_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of one poll of the validators, and its time.
-struct Heard {
+struct ChainPoll {
     validators: Vec<Validator>,
     findings: Vec<Finding>,
     network: NetworkStatus,
@@ -31,26 +31,26 @@ struct Heard {
 /// Polls the validators and caches the latest result.
 pub(super) struct ChainWatch {
     client: Network,
-    latest: watch::Sender<Option<Heard>>,
+    latest: watch::Sender<Option<ChainPoll>>,
     /// Wakes the polling task early.
-    asked: Notify,
+    poll_requested: Notify,
 }
 
 impl ChainWatch {
     /// Creates the poller. Fails if the genesis or the credential files cannot be loaded.
     pub(super) fn new(config: &ChainConfig) -> Result<Self, ChainError> {
-        let client = Network::open(config, LIMIT)?;
+        let client = Network::open(config, REQUEST_TIMEOUT)?;
         Ok(Self {
             client,
             latest: watch::Sender::new(None),
-            asked: Notify::new(),
+            poll_requested: Notify::new(),
         })
     }
 
     /// Polls the validators until the future is dropped.
     pub(super) async fn run(&self) {
         loop {
-            let _ = tokio::time::timeout(IDLE, self.asked.notified()).await;
+            let _ = tokio::time::timeout(IDLE_INTERVAL, self.poll_requested.notified()).await;
             let (answers, links, backlog) = tokio::join!(
                 self.client.statuses(),
                 self.client.links(),
@@ -82,40 +82,40 @@ impl ChainWatch {
                     }),
                 },
             });
-            self.latest.send_replace(Some(Heard {
+            self.latest.send_replace(Some(ChainPoll {
                 validators: all.collect(),
                 findings,
                 network,
                 at: Instant::now(),
             }));
 
-            tokio::time::sleep(LIVE).await;
+            tokio::time::sleep(LIVE_INTERVAL).await;
         }
     }
 
     /// Returns the validators' recent status, or an empty list if no recent poll has completed.
     pub(super) async fn validators(&self) -> Vec<Validator> {
         let mut latest = self.latest.subscribe();
-        let recent = |heard: &Option<Heard>| {
+        let recent = |heard: &Option<ChainPoll>| {
             heard
                 .as_ref()
-                .filter(|heard| heard.at.elapsed() < OLD)
+                .filter(|heard| heard.at.elapsed() < MAX_AGE)
                 .map(|heard| heard.validators.clone())
         };
 
         let seen = recent(&latest.borrow_and_update());
-        self.asked.notify_one();
+        self.poll_requested.notify_one();
         if let Some(all) = seen {
             return all;
         }
 
-        let _ = tokio::time::timeout(PATIENCE, latest.changed()).await;
+        let _ = tokio::time::timeout(PAGE_WAIT, latest.changed()).await;
         recent(&latest.borrow()).unwrap_or_default()
     }
 
     /// Returns the health findings from the latest poll without waiting, and triggers a new poll.
     pub(super) fn findings(&self) -> Vec<Finding> {
-        self.asked.notify_one();
+        self.poll_requested.notify_one();
         self.latest
             .borrow()
             .as_ref()
@@ -134,9 +134,9 @@ impl ChainWatch {
 
     /// Fetches the final block at `height` and verifies its proof.
     pub(super) async fn block(&self, height: u64) -> Result<BlockFacts, ChainError> {
-        let found = tokio::time::timeout(PROOF_LIMIT, self.client.export(height)).await;
+        let found = tokio::time::timeout(PROOF_TIMEOUT, self.client.export(height)).await;
         let (found, epochs) = found.map_err(|_| {
-            ChainError::Unreachable(format!("no response within {PROOF_LIMIT:?}"))
+            ChainError::Unreachable(format!("no response within {PROOF_TIMEOUT:?}"))
         })??;
 
         let header = &found.block.header;

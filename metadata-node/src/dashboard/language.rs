@@ -19,7 +19,7 @@ pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
     pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
 }
 
-pub(super) fn of(headers: &HeaderMap) -> Language {
+pub(super) fn from_headers(headers: &HeaderMap) -> Language {
     let preferred = || headers.get(header::ACCEPT_LANGUAGE)?.to_str().ok();
     match cookie(headers, COOKIE)
         .or_else(preferred)
@@ -38,7 +38,7 @@ pub(super) async fn scoped<T>(language: Language, future: impl Future<Output = T
 }
 
 pub(super) async fn middleware(request: Request, next: Next) -> Response {
-    scoped(of(request.headers()), next.run(request)).await
+    scoped(from_headers(request.headers()), next.run(request)).await
 }
 
 /// Stores the chosen language in a cookie, and redirects to the overview.

@@ -5,7 +5,7 @@
 //! (`sessions.rs`) or, over TLS, with an operator or viewer certificate. All requests are GET requests, and
 //! none modifies the cluster.
 //!
-//! At most [`CONNECTIONS`] connections are open at a time. Each is closed after [`LIFE`], and the browser
+//! At most [`MAX_CONNECTIONS`] connections are open at a time. Each is closed after [`CONNECTION_LIFETIME`], and the browser
 //! then reconnects.
 
 mod chain;
@@ -35,8 +35,8 @@ use self::sessions::Sessions;
 use self::watch::StatusWatch;
 use crate::insight::InsightSource;
 
-const CONNECTIONS: usize = 128;
-const LIFE: Duration = Duration::from_secs(600);
+const MAX_CONNECTIONS: usize = 128;
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(600);
 
 /// `[dashboard]`: settings of the web dashboard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ impl DashboardConfig {
     }
 
     /// Resolves relative paths against the directory of the configuration file `file`.
-    pub(crate) fn beside(&mut self, file: &Path) {
+    pub(crate) fn resolve_paths(&mut self, file: &Path) {
         self.tls.iter_mut().for_each(|tls| tls.beside(file));
         self.chain.iter_mut().for_each(|chain| chain.resolve(file));
         self.store
@@ -87,7 +87,7 @@ impl DashboardConfig {
     }
 
     /// Derives `url` from the member's host if `url` is unset and `listen` is a wildcard address.
-    pub(crate) fn of_member(mut self, member: &wmall_proto::Address) -> Self {
+    pub(crate) fn with_default_url(mut self, member: &wmall_proto::Address) -> Self {
         if self.url.is_none() && self.listen.ip().is_unspecified() {
             self.url = Some(format!("https://{}", member.at_port(self.listen.port())));
         }
@@ -141,7 +141,12 @@ impl Dashboard {
     /// the certificate cannot be loaded.
     pub(crate) async fn serve(self: &Arc<Self>, shutdown: Shutdown) -> std::io::Result<()> {
         let DashboardConfig { listen, tls, .. } = &self.config;
-        let listener = Bounded::bind(*listen, tls.as_ref(), (CONNECTIONS, LIFE)).await?;
+        let listener = Bounded::bind(
+            *listen,
+            tls.as_ref(),
+            (MAX_CONNECTIONS, CONNECTION_LIFETIME),
+        )
+        .await?;
 
         let watching = self.clone();
         let stop = shutdown.clone();
@@ -174,12 +179,12 @@ impl Dashboard {
     }
 
     /// Creates a single-use sign-in link for `by` that expires after a few minutes.
-    pub(crate) fn link(&self, by: Peer) -> Result<String, RpcError> {
+    pub(crate) fn sign_in_link(&self, by: Peer) -> Result<String, RpcError> {
         let full = || {
             RpcError::new(ErrorCode::Busy, "too many unused sign-in links are pending")
                 .hint("try again later")
         };
-        let key = self.sessions.invite(by).ok_or_else(full)?;
+        let key = self.sessions.create_link(by).ok_or_else(full)?;
         Ok(format!("{}/login?key={key}", self.config.url()))
     }
 }

@@ -29,28 +29,28 @@ use wmall_runtime::clock::now_ms;
 use wmall_state::QueryError;
 use wmall_transport::Peer;
 
-use super::sessions::SESSION;
-use super::watch::Seen;
+use super::sessions::SESSION_LIFETIME;
+use super::watch::PolledStatus;
 use super::{Dashboard, language};
 
 /// Number of events on the overview page.
-const EVENTS: u32 = 20;
+const OVERVIEW_EVENTS: u32 = 20;
 /// Number of entries per page of a listing.
-const PAGE: u32 = 100;
+const ENTRIES_PER_PAGE: u32 = 100;
 /// Number of chunks per page of a file's details.
-const CHUNKS: usize = 100;
+const CHUNKS_PER_PAGE: usize = 100;
 /// Content security policy: no external resources, inline scripts or framing.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
                       frame-ancestors 'none'; base-uri 'none'; form-action 'self'";
 
 type Shared = State<Arc<Dashboard>>;
 /// A rendered page, or an error page.
-type Page = Result<Html<String>, Refusal>;
+type Page = Result<Html<String>, ErrorPage>;
 
 /// An error page that explains why the requested page is not shown.
-struct Refusal(Box<Response>);
+struct ErrorPage(Box<Response>);
 
-impl IntoResponse for Refusal {
+impl IntoResponse for ErrorPage {
     fn into_response(self) -> Response {
         *self.0
     }
@@ -68,10 +68,10 @@ impl<S: Sync> FromRequestParts<S> for Visitor {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
         let caller = parts.extensions.get::<ConnectInfo<Caller>>();
-        let shown = caller.and_then(|ConnectInfo(caller)| caller.certificate());
+        let presented = caller.and_then(|ConnectInfo(caller)| caller.certificate());
         Ok(Self {
             headers: parts.headers.clone(),
-            certificate: shown.and_then(Peer::of_verified),
+            certificate: presented.and_then(Peer::of_verified),
         })
     }
 }
@@ -116,19 +116,19 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
         .with_state(dashboard)
 }
 
-fn refused(status: StatusCode, title: &str, text: &str, command: &str) -> Refusal {
-    Refusal(Box::new(
+fn error_page(status: StatusCode, title: &str, text: &str, command: &str) -> ErrorPage {
+    ErrorPage(Box::new(
         (status, Html(message_page(word(title), word(text), command))).into_response(),
     ))
 }
 
-fn unreadable() -> Refusal {
+fn unreadable() -> ErrorPage {
     let text = "This node cannot read its metadata. Try the dashboard of another metadata node.";
-    refused(StatusCode::INTERNAL_SERVER_ERROR, "Failed", text, "")
+    error_page(StatusCode::INTERNAL_SERVER_ERROR, "Failed", text, "")
 }
 
-fn missing(what: &str) -> Refusal {
-    refused(
+fn not_found(what: &str) -> ErrorPage {
+    error_page(
         StatusCode::NOT_FOUND,
         "Not found",
         &format!("There is no {what}."),
@@ -139,12 +139,12 @@ fn missing(what: &str) -> Refusal {
 impl Dashboard {
     /// Returns the session cookie's name. It includes the member name because browsers share cookies between
     /// the ports of a host.
-    fn cookie(&self) -> String {
+    fn cookie_name(&self) -> String {
         format!("wmall-{}", self.member)
     }
 
     /// Authenticates the user by a client certificate of this cluster or by a session cookie.
-    fn reader(&self, visitor: &Visitor) -> Result<Peer, Refusal> {
+    fn authenticate(&self, visitor: &Visitor) -> Result<Peer, ErrorPage> {
         let topology = self.state.topology();
         let may_read = |peer: &&Peer| {
             peer.cluster == self.cluster
@@ -156,19 +156,19 @@ impl Dashboard {
             return Ok(peer.clone());
         }
 
-        let cookie = language::cookie(&visitor.headers, &self.cookie());
-        cookie.and_then(|cookie| self.sessions.reader(cookie, &topology.revoked)).ok_or_else(|| {
+        let cookie = language::cookie(&visitor.headers, &self.cookie_name());
+        cookie.and_then(|cookie| self.sessions.session_user(cookie, &topology.revoked)).ok_or_else(|| {
             let text = "Sign in with a single-use link that is valid for a few minutes. To get one, run:";
-            refused(StatusCode::UNAUTHORIZED, "Sign in", text, "wmall dashboard")
+            error_page(StatusCode::UNAUTHORIZED, "Sign in", text, "wmall dashboard")
         })
     }
 
     /// Authenticates the user and requires the operator role, which is needed to see buckets and files.
-    fn operator(&self, visitor: &Visitor) -> Result<Peer, Refusal> {
-        let reader = self.reader(visitor)?;
+    fn authenticate_operator(&self, visitor: &Visitor) -> Result<Peer, ErrorPage> {
+        let reader = self.authenticate(visitor)?;
         let text =
             "Only operators can see buckets and files. Viewers can see the cluster's status.";
-        let denied = || refused(StatusCode::FORBIDDEN, "Access denied", text, "");
+        let denied = || error_page(StatusCode::FORBIDDEN, "Access denied", text, "");
         if reader.role == Role::Admin {
             Ok(reader)
         } else {
@@ -177,11 +177,11 @@ impl Dashboard {
     }
 
     /// Returns the latest cluster status, or an error page if this node has never reached a leader.
-    async fn seen(&self) -> Result<Seen, Refusal> {
+    async fn latest_status(&self) -> Result<PolledStatus, ErrorPage> {
         let text = "This metadata node has not reached a leader since it started. Check that a majority of the \
              metadata nodes are running.";
         let none = || {
-            refused(
+            error_page(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "No leader",
                 text,
@@ -191,7 +191,7 @@ impl Dashboard {
         self.watch.fresh().await.ok_or_else(none)
     }
 
-    fn head<'a>(&'a self, seen: &'a Seen, user: &'a str) -> Head<'a> {
+    fn head<'a>(&'a self, seen: &'a PolledStatus, user: &'a str) -> Head<'a> {
         let age_ms = seen.at.elapsed().as_millis() as u64;
         Head {
             member: &self.member,
@@ -203,13 +203,13 @@ impl Dashboard {
 
     /// Queries this member's local copy of the metadata. The set of unresponsive disks is taken from
     /// `status`, because only the leader tracks it.
-    async fn read(&self, query: Query, status: &ClusterStatus) -> Result<QueryReply, Refusal> {
+    async fn read(&self, query: Query, status: &ClusterStatus) -> Result<QueryReply, ErrorPage> {
         let state = self.state.clone();
-        let silent = silent(status);
+        let silent = unavailable_disks(status);
         let answered = wmall_tasks::blocking(move || state.query(&query, &silent)).await;
         match answered {
             Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(QueryError::Answer(error))) => Err(refused(
+            Ok(Err(QueryError::Answer(error))) => Err(error_page(
                 StatusCode::NOT_FOUND,
                 "Not found",
                 &error.reason,
@@ -222,12 +222,12 @@ impl Dashboard {
     /// Returns the most recent events, newest first.
     async fn events(&self, status: &ClusterStatus) -> Vec<wmall_proto::event::Event> {
         let last = self.state.counters().1.events;
-        let first = last.saturating_sub(u64::from(EVENTS)) + 1;
+        let first = last.saturating_sub(u64::from(OVERVIEW_EVENTS)) + 1;
         match self
             .read(
                 Query::AllEvents {
                     first,
-                    limit: EVENTS,
+                    limit: OVERVIEW_EVENTS,
                 },
                 status,
             )
@@ -245,7 +245,7 @@ impl Dashboard {
     /// `reader` is a viewer.
     async fn overview(
         &self,
-        seen: &Seen,
+        seen: &PolledStatus,
         reader: &Peer,
         show: fn(&FirstPage<'_>) -> String,
     ) -> String {
@@ -262,7 +262,7 @@ impl Dashboard {
         }
 
         show(&FirstPage {
-            head: self.head(seen, &shown(reader)),
+            head: self.head(seen, &display_name(reader)),
             survey: &survey,
             usage: &seen.usage,
             ratios: &Vec::from_iter(
@@ -280,7 +280,7 @@ impl Dashboard {
 }
 
 /// Returns a user's name followed by the role, or only the name if the two are equal.
-fn shown(user: &Peer) -> String {
+fn display_name(user: &Peer) -> String {
     let name = user.actor().name.to_string();
     let role = user.role.to_string();
     if name == role {
@@ -298,9 +298,9 @@ fn parameter(query: Option<&str>, name: &str) -> Option<String> {
 }
 
 /// Returns the disks that have failed, are quarantined, or are on a node that is not up.
-fn silent(status: &ClusterStatus) -> BTreeSet<DiskId> {
-    let counts = |node: &wmall_proto::status::NodeStatus,
-                  disk: &wmall_proto::status::DiskStatus| {
+fn unavailable_disks(status: &ClusterStatus) -> BTreeSet<DiskId> {
+    let is_available = |node: &wmall_proto::status::NodeStatus,
+                        disk: &wmall_proto::status::DiskStatus| {
         node.state == NodeState::Up && !disk.failed && !disk.quarantined
     };
     let disks = status
@@ -308,18 +308,18 @@ fn silent(status: &ClusterStatus) -> BTreeSet<DiskId> {
         .iter()
         .flat_map(|node| node.disks.iter().map(move |disk| (node, disk)));
     disks
-        .filter(|(node, disk)| !counts(node, disk))
+        .filter(|(node, disk)| !is_available(node, disk))
         .map(|(_, disk)| disk.id)
         .collect()
 }
 
-async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Response, Refusal> {
+async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Response, ErrorPage> {
     let key = query
         .as_deref()
         .and_then(|query| query.strip_prefix("key="));
-    let Some(cookie) = key.and_then(|key| dashboard.sessions.enter(key)) else {
+    let Some(cookie) = key.and_then(|key| dashboard.sessions.redeem_link(key)) else {
         let text = "This link has expired or was already used. To get a new one, run:";
-        return Err(refused(
+        return Err(error_page(
             StatusCode::UNAUTHORIZED,
             "Sign in",
             text,
@@ -332,38 +332,38 @@ async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Re
     } else {
         ""
     };
-    let name = dashboard.cookie();
-    let seconds = SESSION.as_secs();
+    let name = dashboard.cookie_name();
+    let seconds = SESSION_LIFETIME.as_secs();
     let cookie =
         format!("{name}={cookie}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}");
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
 }
 
 async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
-    let reader = dashboard.reader(&visitor)?;
-    let seen = dashboard.seen().await?;
+    let reader = dashboard.authenticate(&visitor)?;
+    let seen = dashboard.latest_status().await?;
     Ok(Html(
         dashboard.overview(&seen, &reader, |page| page.html()).await,
     ))
 }
 
 /// Streams the sections of the overview page as server-sent events, once per status update.
-async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Refusal> {
-    dashboard.reader(&visitor)?;
+async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, ErrorPage> {
+    dashboard.authenticate(&visitor)?;
 
     let seen = dashboard.watch.subscribe();
-    let news = futures_util::stream::unfold(
+    let updates = futures_util::stream::unfold(
         (dashboard, visitor, seen),
         async |(dashboard, visitor, mut seen)| {
             loop {
                 seen.changed().await.ok()?;
                 // End the stream if the session has expired or the certificate has been revoked.
-                let reader = dashboard.reader(&visitor).ok()?;
+                let reader = dashboard.authenticate(&visitor).ok()?;
                 let latest = seen.borrow_and_update().clone();
                 if let Some(latest) = latest {
                     let rendering = dashboard.overview(&latest, &reader, |page| page.sections());
                     let sections =
-                        language::scoped(language::of(&visitor.headers), rendering).await;
+                        language::scoped(language::from_headers(&visitor.headers), rendering).await;
                     // The data of a server-sent event cannot contain carriage returns.
                     let event = Event::default().data(sections.replace('\r', " "));
                     return Some((Ok::<_, Infallible>(event), (dashboard, visitor, seen)));
@@ -372,46 +372,52 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Re
         },
     );
 
-    Ok(Sse::new(news)
+    Ok(Sse::new(updates)
         .keep_alive(KeepAlive::default())
         .into_response())
 }
 
 async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visitor) -> Page {
-    let reader = shown(&dashboard.reader(&visitor)?);
-    let seen = dashboard.seen().await?;
+    let reader = display_name(&dashboard.authenticate(&visitor)?);
+    let seen = dashboard.latest_status().await?;
     node_page(dashboard.head(&seen, &reader), &name)
         .map(Html)
-        .ok_or_else(|| missing("data node with this name"))
+        .ok_or_else(|| not_found("data node with this name"))
 }
 
 async fn network(State(dashboard): Shared, visitor: Visitor) -> Page {
-    let reader = shown(&dashboard.reader(&visitor)?);
-    let seen = dashboard.seen().await?;
+    let reader = display_name(&dashboard.authenticate(&visitor)?);
+    let seen = dashboard.latest_status().await?;
 
-    let of_chain = dashboard
+    let chain_network = dashboard
         .chain
         .as_ref()
         .map(|chain| chain.network())
         .unwrap_or_default();
     let links = [
         seen.survey.network.between_sites(),
-        of_chain.between_sites(),
+        chain_network.between_sites(),
     ]
     .concat();
     Ok(Html(network_page(dashboard.head(&seen, &reader), &links)))
 }
 
 async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: Visitor) -> Page {
-    let reader = shown(&dashboard.operator(&visitor)?);
-    let seen = dashboard.seen().await?;
+    let reader = display_name(&dashboard.authenticate_operator(&visitor)?);
+    let seen = dashboard.latest_status().await?;
 
     let after = parameter(query.as_deref(), "after").and_then(|name| name.parse().ok());
     let listed = dashboard
-        .read(Query::Buckets { after, limit: PAGE }, &seen.survey.status)
+        .read(
+            Query::Buckets {
+                after,
+                limit: ENTRIES_PER_PAGE,
+            },
+            &seen.survey.status,
+        )
         .await?;
     let QueryReply::Buckets { buckets, more } = listed else {
-        return Err(missing("list of buckets"));
+        return Err(not_found("list of buckets"));
     };
 
     let source = dashboard.watch.source.clone();
@@ -432,12 +438,12 @@ async fn bucket(
     RawQuery(query): RawQuery,
     visitor: Visitor,
 ) -> Page {
-    let reader = shown(&dashboard.operator(&visitor)?);
-    let seen = dashboard.seen().await?;
+    let reader = display_name(&dashboard.authenticate_operator(&visitor)?);
+    let seen = dashboard.latest_status().await?;
 
     let bucket = name
         .parse::<BucketName>()
-        .map_err(|_| missing("bucket with this name"))?;
+        .map_err(|_| not_found("bucket with this name"))?;
     let after = parameter(query.as_deref(), "after").and_then(|name| ObjectName::new(name).ok());
     let prefix = parameter(query.as_deref(), "prefix").unwrap_or_default();
 
@@ -445,12 +451,12 @@ async fn bucket(
         bucket: bucket.clone(),
         prefix: prefix.clone(),
         after,
-        limit: PAGE,
+        limit: ENTRIES_PER_PAGE,
     };
     let QueryReply::Objects { entries, more } =
         dashboard.read(objects, &seen.survey.status).await?
     else {
-        return Err(missing("list of objects"));
+        return Err(not_found("list of objects"));
     };
 
     Ok(Html(bucket_page(
@@ -466,23 +472,23 @@ async fn download(
     Path(bucket): Path<String>,
     RawQuery(query): RawQuery,
     visitor: Visitor,
-) -> Result<Response, Refusal> {
-    dashboard.operator(&visitor)?;
+) -> Result<Response, ErrorPage> {
+    dashboard.authenticate_operator(&visitor)?;
 
     let store = dashboard
         .config
         .store
         .as_ref()
-        .ok_or_else(|| missing("`store` configured for this dashboard"))?;
+        .ok_or_else(|| not_found("`store` configured for this dashboard"))?;
     let name = parameter(query.as_deref(), "name").and_then(|name| ObjectName::new(name).ok());
     let (bucket, name) = bucket
         .parse()
         .ok()
         .zip(name)
-        .ok_or_else(|| missing("object with this name"))?;
+        .ok_or_else(|| not_found("object with this name"))?;
 
     let failed = |why: String| {
-        refused(
+        error_page(
             StatusCode::BAD_GATEWAY,
             "Cannot download",
             &why,
@@ -500,22 +506,22 @@ async fn file(
     RawQuery(query): RawQuery,
     visitor: Visitor,
 ) -> Page {
-    let reader = shown(&dashboard.operator(&visitor)?);
-    let seen = dashboard.seen().await?;
+    let reader = display_name(&dashboard.authenticate_operator(&visitor)?);
+    let seen = dashboard.latest_status().await?;
 
     let id = id
         .parse::<FileId>()
-        .map_err(|_| missing("file with this CID"))?;
+        .map_err(|_| not_found("file with this CID"))?;
     let first = parameter(query.as_deref(), "first");
     let first = first.and_then(|first| first.parse().ok()).unwrap_or(0);
     let QueryReply::File(mut file) = dashboard
         .read(Query::File { id, first }, &seen.survey.status)
         .await?
     else {
-        return Err(missing("file with this CID"));
+        return Err(not_found("file with this CID"));
     };
 
-    file.chunks.truncate(CHUNKS);
+    file.chunks.truncate(CHUNKS_PER_PAGE);
     let mut chunks: Vec<Option<ChunkView>> = Vec::new();
     for chunk in &file.chunks {
         let views = match dashboard
@@ -542,16 +548,16 @@ async fn file(
 }
 
 async fn block(State(dashboard): Shared, Path(height): Path<u64>, visitor: Visitor) -> Page {
-    let reader = shown(&dashboard.reader(&visitor)?);
-    let seen = dashboard.seen().await?;
+    let reader = display_name(&dashboard.authenticate(&visitor)?);
+    let seen = dashboard.latest_status().await?;
 
     let chain = dashboard
         .chain
         .as_ref()
-        .ok_or_else(|| missing("chain configured for this dashboard"))?;
+        .ok_or_else(|| not_found("chain configured for this dashboard"))?;
     let block = chain.block(height).await.map_err(|error| match error {
-        ChainError::NotFound(_) => missing("final block at this height"),
-        error => refused(
+        ChainError::NotFound(_) => not_found("final block at this height"),
+        error => error_page(
             StatusCode::BAD_GATEWAY,
             "Cannot verify the block",
             &error.to_string(),

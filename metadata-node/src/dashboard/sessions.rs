@@ -13,8 +13,8 @@ use wmall_runtime::clock::now_ms;
 use wmall_transport::Peer;
 
 /// How long a sign-in link is valid.
-const LINK: Duration = Duration::from_secs(300);
-pub(super) const SESSION: Duration = Duration::from_secs(12 * 3600);
+const LINK_LIFETIME: Duration = Duration::from_secs(300);
+pub(super) const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 /// Maximum number of unused links.
 const MAX_LINKS: usize = 512;
 const MAX_SESSIONS: usize = 512;
@@ -24,14 +24,14 @@ const MAX_PER_USER: usize = 8;
 
 /// The user and expiry time of each link, by its key, and of each session, by its cookie.
 #[derive(Default)]
-struct Known {
+struct SessionTables {
     links: HashMap<String, (Peer, Instant)>,
     sessions: HashMap<String, (Peer, Instant)>,
 }
 
 /// Unused sign-in links and open sessions.
 #[derive(Default)]
-pub(super) struct Sessions(Mutex<Known>);
+pub(super) struct Sessions(Mutex<SessionTables>);
 
 /// Returns 32 random bytes in hex.
 fn secret() -> String {
@@ -44,9 +44,9 @@ fn evict_oldest_if_full(
     most: usize,
     counts: impl Fn(&Peer) -> bool,
 ) {
-    let those = || all.iter().filter(|(_, (peer, _))| counts(peer));
-    if those().count() >= most {
-        let oldest = those()
+    let matching = || all.iter().filter(|(_, (peer, _))| counts(peer));
+    if matching().count() >= most {
+        let oldest = matching()
             .min_by_key(|(_, (_, until))| *until)
             .map(|(key, _)| key.clone());
         oldest.and_then(|oldest| all.remove(&oldest));
@@ -55,7 +55,7 @@ fn evict_oldest_if_full(
 
 impl Sessions {
     /// Locks the tables and removes expired entries.
-    fn lock(&self) -> MutexGuard<'_, Known> {
+    fn lock(&self) -> MutexGuard<'_, SessionTables> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         known.links.retain(|_, (_, until)| *until > now);
@@ -64,7 +64,7 @@ impl Sessions {
     }
 
     /// Creates a sign-in link and returns its key, or `None` if too many links are unused.
-    pub(super) fn invite(&self, who: Peer) -> Option<String> {
+    pub(super) fn create_link(&self, who: Peer) -> Option<String> {
         let mut known = self.lock();
         evict_oldest_if_full(&mut known.links, MAX_PER_USER, |peer| {
             peer.actor() == who.actor()
@@ -74,14 +74,14 @@ impl Sessions {
         (known.links.len() < MAX_LINKS).then(|| {
             known
                 .links
-                .insert(key.clone(), (who, Instant::now() + LINK));
+                .insert(key.clone(), (who, Instant::now() + LINK_LIFETIME));
             key
         })
     }
 
     /// Redeems a link and returns the new session's cookie. Returns `None` if the link is unknown, expired or
     /// already used.
-    pub(super) fn enter(&self, key: &str) -> Option<String> {
+    pub(super) fn redeem_link(&self, key: &str) -> Option<String> {
         let mut known = self.lock();
         let (who, _) = known.links.remove(key)?;
 
@@ -93,13 +93,13 @@ impl Sessions {
         let cookie = secret();
         known
             .sessions
-            .insert(cookie.clone(), (who, Instant::now() + SESSION));
+            .insert(cookie.clone(), (who, Instant::now() + SESSION_LIFETIME));
         Some(cookie)
     }
 
     /// Returns the user of the session with this cookie, unless the certificate used to request the sign-in
     /// link has expired or been revoked.
-    pub(super) fn reader(&self, cookie: &str, revoked: &[Revocation]) -> Option<Peer> {
+    pub(super) fn session_user(&self, cookie: &str, revoked: &[Revocation]) -> Option<Peer> {
         let (who, _) = self.lock().sessions.get(cookie)?.clone();
         (!who.is_revoked(revoked) && !who.remaining(now_ms()).is_zero()).then_some(who)
     }
@@ -124,18 +124,21 @@ mod tests {
     }
 
     #[test]
-    fn a_link_is_used_once_and_a_revocation_ends_the_session() {
+    fn link_is_single_use_and_revocation_ends_session() {
         let sessions = Sessions::default();
-        let late = eve(1);
+        let expired = eve(1);
         let eve = eve(u64::MAX);
 
-        let key = sessions.invite(eve.clone()).unwrap();
-        let cookie = sessions.enter(&key).unwrap();
-        assert_eq!((sessions.enter(&key), sessions.enter("")), (None, None));
-        assert_eq!(sessions.reader(&cookie, &[]), Some(eve.clone()));
-        assert_eq!(sessions.reader(&key, &[]), None);
+        let key = sessions.create_link(eve.clone()).unwrap();
+        let cookie = sessions.redeem_link(&key).unwrap();
+        assert_eq!(
+            (sessions.redeem_link(&key), sessions.redeem_link("")),
+            (None, None)
+        );
+        assert_eq!(sessions.session_user(&cookie, &[]), Some(eve.clone()));
+        assert_eq!(sessions.session_user(&key, &[]), None);
 
-        let refused = |before| {
+        let revoked = |before| {
             [Revocation {
                 actor: eve.actor(),
                 before,
@@ -143,15 +146,17 @@ mod tests {
             }]
         };
         assert_eq!(
-            sessions.reader(&cookie, &refused(5)),
+            sessions.session_user(&cookie, &revoked(5)),
             Some(eve.clone()),
             "an earlier certificate was"
         );
-        assert_eq!(sessions.reader(&cookie, &refused(6)), None);
+        assert_eq!(sessions.session_user(&cookie, &revoked(6)), None);
 
-        let cookie = sessions.enter(&sessions.invite(late).unwrap()).unwrap();
+        let cookie = sessions
+            .redeem_link(&sessions.create_link(expired).unwrap())
+            .unwrap();
         assert_eq!(
-            sessions.reader(&cookie, &[]),
+            sessions.session_user(&cookie, &[]),
             None,
             "its certificate has ended"
         );
@@ -161,14 +166,17 @@ mod tests {
             node: "ops".parse().unwrap(),
             ..eve.clone()
         };
-        let theirs = sessions.invite(other).unwrap();
+        let theirs = sessions.create_link(other).unwrap();
         let all: Vec<String> = (0..=MAX_PER_USER)
-            .map(|_| sessions.invite(eve.clone()).unwrap())
+            .map(|_| sessions.create_link(eve.clone()).unwrap())
             .collect();
         assert_eq!(
-            (sessions.enter(&all[0]), sessions.enter(&theirs).is_some()),
+            (
+                sessions.redeem_link(&all[0]),
+                sessions.redeem_link(&theirs).is_some()
+            ),
             (None, true)
         );
-        assert!(sessions.enter(&all[1]).is_some());
+        assert!(sessions.redeem_link(&all[1]).is_some());
     }
 }

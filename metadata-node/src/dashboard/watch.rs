@@ -19,15 +19,15 @@ use wmall_transport::{Endpoint, Members};
 use crate::insight::InsightSource;
 use crate::raft::{is_leader, leads_majority};
 
-/// Polling interval while the dashboard is being viewed. `IDLE` applies otherwise.
-const LIVE: Duration = Duration::from_secs(1);
-const IDLE: Duration = Duration::from_secs(60);
+/// Polling interval while the dashboard is being viewed. `IDLE_INTERVAL` applies otherwise.
+const LIVE_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout for a status request to the leader.
-const LIMIT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A cluster status and the time it was received.
 #[derive(Clone)]
-pub(super) struct Seen {
+pub(super) struct PolledStatus {
     pub(super) survey: Arc<Survey>,
     pub(super) usage: Arc<Usage>,
     pub(super) history: Arc<History>,
@@ -41,9 +41,9 @@ pub(super) struct StatusWatch {
     endpoint: Endpoint,
     members: OnceLock<Members>,
     /// The latest status. Subscribers are notified after every poll, even a failed one.
-    latest: watch::Sender<Option<Seen>>,
+    latest: watch::Sender<Option<PolledStatus>>,
     /// Wakes the polling task early.
-    asked: Notify,
+    poll_requested: Notify,
 }
 
 impl StatusWatch {
@@ -53,7 +53,7 @@ impl StatusWatch {
             endpoint,
             members: OnceLock::new(),
             latest: watch::Sender::new(None),
-            asked: Notify::new(),
+            poll_requested: Notify::new(),
         }
     }
 
@@ -64,16 +64,16 @@ impl StatusWatch {
             self.latest
                 .send_modify(|latest| *latest = seen.or(latest.take()));
 
-            // Poll quickly while there are subscribers. A new page request wakes the task through `asked`.
+            // Poll quickly while there are subscribers. A new page request wakes the task through `poll_requested`.
             if self.latest.receiver_count() > 0 {
-                tokio::time::sleep(LIVE).await;
+                tokio::time::sleep(LIVE_INTERVAL).await;
             } else {
-                let _ = tokio::time::timeout(IDLE, self.asked.notified()).await;
+                let _ = tokio::time::timeout(IDLE_INTERVAL, self.poll_requested.notified()).await;
             }
         }
     }
 
-    async fn poll(&self) -> Option<Seen> {
+    async fn poll(&self) -> Option<PolledStatus> {
         let source = self.source.clone();
         let (survey, gateway_traffic) = match is_leader(&source.status.raft) {
             // A leader without a majority does not know the cluster's current state.
@@ -92,10 +92,10 @@ impl StatusWatch {
         };
 
         let source = self.source.clone();
-        Some(Seen {
+        Some(PolledStatus {
             survey: survey.into(),
             usage: Arc::new(
-                self.report(InsightQuery::Usage, LIMIT)
+                self.report(InsightQuery::Usage, REQUEST_TIMEOUT)
                     .await
                     .unwrap_or_default(),
             ),
@@ -148,7 +148,9 @@ impl StatusWatch {
     /// Fetches the status from the leader, along with the reports that the cluster's feature level
     /// supports.
     async fn survey_leader(&self) -> Result<(Survey, Vec<GatewayTraffic>), RpcError> {
-        let Response::Status(status) = self.ask_leader(MetadataRequest::Status, LIMIT).await?
+        let Response::Status(status) = self
+            .ask_leader(MetadataRequest::Status, REQUEST_TIMEOUT)
+            .await?
         else {
             return Err(unexpected());
         };
@@ -159,13 +161,14 @@ impl StatusWatch {
             (LIFECYCLE, read(Query::Upkeep)),
             (VERSIONS, read(Query::Traffic)),
         ];
-        let known = requests
+        let supported = requests
             .into_iter()
             .filter(|(level, _)| status.feature_level >= *level);
-        let calls = Vec::from_iter(known.map(|(_, request)| self.ask_leader(request, LIMIT)));
+        let calls =
+            Vec::from_iter(supported.map(|(_, request)| self.ask_leader(request, REQUEST_TIMEOUT)));
         let (responses, work) = tokio::join!(
             futures_util::future::try_join_all(calls),
-            self.report(InsightQuery::Work, LIMIT)
+            self.report(InsightQuery::Work, REQUEST_TIMEOUT)
         );
 
         let mut traffic = Vec::new();
@@ -195,20 +198,22 @@ impl StatusWatch {
 
     /// Returns the latest status, first trying to refresh it if it is more than a second old. Returns `None`
     /// if no status has ever been received.
-    pub(super) async fn fresh(&self) -> Option<Seen> {
+    pub(super) async fn fresh(&self) -> Option<PolledStatus> {
         let mut latest = self.latest.subscribe();
-        let is_fresh =
-            |seen: &Option<Seen>| seen.as_ref().is_some_and(|seen| seen.at.elapsed() < LIVE);
+        let is_fresh = |seen: &Option<PolledStatus>| {
+            seen.as_ref()
+                .is_some_and(|seen| seen.at.elapsed() < LIVE_INTERVAL)
+        };
         if !is_fresh(&latest.borrow_and_update()) {
-            self.asked.notify_one();
-            let _ = tokio::time::timeout(LIMIT, latest.changed()).await;
+            self.poll_requested.notify_one();
+            let _ = tokio::time::timeout(REQUEST_TIMEOUT, latest.changed()).await;
         }
         latest.borrow().clone()
     }
 
     /// Subscribes to status updates and triggers a poll.
-    pub(super) fn subscribe(&self) -> watch::Receiver<Option<Seen>> {
-        self.asked.notify_one();
+    pub(super) fn subscribe(&self) -> watch::Receiver<Option<PolledStatus>> {
+        self.poll_requested.notify_one();
         self.latest.subscribe()
     }
 }

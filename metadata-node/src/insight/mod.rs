@@ -66,7 +66,7 @@ impl InsightSource {
     pub(crate) fn answer(&self, query: &InsightQuery, role: Role) -> Result<String, RpcError> {
         let json = match query {
             InsightQuery::Work => {
-                let silent = self.status.silent(Instant::now());
+                let silent = self.status.unavailable_disks(Instant::now());
                 let graded = self.status.state.grades_and_margins(&silent);
                 let (grades, margins) = graded.map_err(RpcError::internal)?;
 
@@ -177,7 +177,7 @@ impl InsightSource {
 
         if sees_buckets(role) && grades.worst() >= Grade::Danger {
             let state = self.status.state.clone();
-            let silent = self.status.silent(Instant::now());
+            let silent = self.status.unavailable_disks(Instant::now());
             let scanning = move || {
                 let mut tally = EndangeredTally::default();
                 state.endangered(&silent, |name, bytes, grade| tally.add(name, bytes, grade))?;
@@ -271,7 +271,7 @@ impl InsightSource {
         };
 
         for node in topology.nodes.keys() {
-            let (state, _, disks) = self.status.liveness.of(node, Instant::now());
+            let (state, _, disks) = self.status.liveness.node_state(node, Instant::now());
             for disk in disks
                 .values()
                 .filter(|disk| state == NodeState::Up && !disk.failed)

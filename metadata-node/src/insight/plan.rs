@@ -19,7 +19,7 @@ const MAX_PAGES: usize = 200;
 const MAX_TIME: Duration = Duration::from_secs(50);
 
 impl InsightSource {
-    fn measure(
+    fn measure_move(
         &self,
         BucketMove { bucket: name, pool }: &BucketMove,
         max_pages: usize,
@@ -91,8 +91,8 @@ impl InsightSource {
             .hint("ask an operator"));
         }
 
-        let turn = self.caches.planning.try_lock();
-        if matches!(turn, Err(TryLockError::WouldBlock)) {
+        let planning_guard = self.caches.planning.try_lock();
+        if matches!(planning_guard, Err(TryLockError::WouldBlock)) {
             return Err(
                 RpcError::new(ErrorCode::Busy, "another plan is being computed").hint("try again"),
             );
@@ -100,9 +100,9 @@ impl InsightSource {
 
         let deadline = Instant::now() + MAX_TIME;
         let mut moves = Vec::new();
-        for one in &scenario.moves {
+        for bucket_move in &scenario.moves {
             moves.push(
-                self.measure(one, MAX_PAGES.div_ceil(scenario.moves.len()))
+                self.measure_move(bucket_move, MAX_PAGES.div_ceil(scenario.moves.len()))
                     .map_err(|error| match error {
                         QueryError::Answer(error) => error,
                         QueryError::Store(error) => RpcError::internal(error),

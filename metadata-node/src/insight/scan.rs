@@ -18,23 +18,23 @@ const REST_FACTOR: u32 = 20;
 /// A result expires this long after the next scan should have ended.
 const MAX_AGE: Duration = Duration::from_secs(600);
 
-struct Finished<T> {
+struct ScanResult<T> {
     value: T,
     at: Instant,
     took: Duration,
 }
 
-struct Progress<T> {
-    last: Option<Finished<T>>,
+struct ScanState<T> {
+    last: Option<ScanResult<T>>,
     is_running: bool,
 }
 
-pub(super) struct CachedScan<T>(Arc<(Mutex<Progress<T>>, Condvar)>);
+pub(super) struct CachedScan<T>(Arc<(Mutex<ScanState<T>>, Condvar)>);
 
 impl<T> Default for CachedScan<T> {
     fn default() -> Self {
         Self(Arc::new((
-            Mutex::new(Progress {
+            Mutex::new(ScanState {
                 last: None,
                 is_running: false,
             }),
@@ -66,12 +66,12 @@ impl<T: Clone + Send + 'static> CachedScan<T> {
                 let started = Instant::now();
                 // The error can be ignored here, because an unreadable state database stops the
                 // process.
-                let last = scan().ok().map(|value| Finished {
+                let last = scan().ok().map(|value| ScanResult {
                     value,
                     at: Instant::now(),
                     took: started.elapsed(),
                 });
-                *shared.0.lock().unwrap_or_else(PoisonError::into_inner) = Progress {
+                *shared.0.lock().unwrap_or_else(PoisonError::into_inner) = ScanState {
                     last,
                     is_running: false,
                 };

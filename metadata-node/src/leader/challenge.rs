@@ -37,15 +37,15 @@ use super::{LinkMonitor, Liveness, Proposer};
 use crate::types::Raft;
 
 /// Timeout for the response to a challenge.
-const DEADLINE: Duration = Duration::from_secs(5);
+const CHALLENGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent challenges.
 const MAX_CONCURRENT: usize = 16;
 /// Number of recent outcomes kept per disk.
-const REMEMBERED: usize = 16;
+const HISTORY_LEN: usize = 16;
 /// Number of failures among the recent outcomes at which a disk is quarantined.
 const QUARANTINE_THRESHOLD: usize = 3;
 /// Number of consecutive `Evaded` outcomes that are tolerated. The next one counts as `Withheld`.
-const PATIENCE: usize = 10;
+const MAX_EVASIONS: usize = 10;
 
 /// The outcome of a challenge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,22 +109,22 @@ pub(crate) struct Challenger {
 
 /// A disk's recent outcomes and its number of consecutive `Evaded` outcomes.
 #[derive(Default)]
-struct Record {
+struct DiskHistory {
     last: VecDeque<Outcome>,
     evaded: usize,
 }
 
 /// The results of each disk's recent proofs of storage. Bounded by the number of disks in the cluster map.
 #[derive(Default)]
-struct Memory(HashMap<(DiskId, Incarnation), Record>);
+struct ChallengeHistory(HashMap<(DiskId, Incarnation), DiskHistory>);
 
-impl Memory {
+impl ChallengeHistory {
     /// Records an outcome. Returns the reason for a quarantine if the disk has failed too often.
     fn record(&mut self, disk: (DiskId, Incarnation), outcome: Outcome) -> Option<String> {
         let record = self.0.entry(disk).or_default();
         let outcome = match outcome {
             Outcome::Unclear => return None,
-            Outcome::Evaded if record.evaded < PATIENCE => {
+            Outcome::Evaded if record.evaded < MAX_EVASIONS => {
                 record.evaded += 1;
                 return None;
             }
@@ -136,7 +136,7 @@ impl Memory {
         let last = &mut record.last;
         record.evaded = 0;
         last.push_back(outcome);
-        if last.len() > REMEMBERED {
+        if last.len() > HISTORY_LEN {
             last.pop_front();
         }
 
@@ -155,13 +155,13 @@ impl Challenger {
     pub(crate) async fn run(self) {
         let _frame = Frame::enter("challenges");
         let this = Arc::new(self);
-        let room = Arc::new(Semaphore::new(MAX_CONCURRENT));
-        let mut memory = Memory::default();
+        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT));
+        let mut history = ChallengeHistory::default();
 
         loop {
             tokio::time::sleep(this.every).await;
-            if !this.leads() {
-                memory = Memory::default();
+            if !this.is_leader() {
+                history = ChallengeHistory::default();
                 continue;
             }
 
@@ -171,15 +171,15 @@ impl Challenger {
                 let known = topology.disks.get(disk);
                 known.is_some_and(|d| d.incarnation == *life && d.is_trusted())
             };
-            memory.0.retain(|(disk, life), _| is_known(disk, life));
+            history.0.retain(|(disk, life), _| is_known(disk, life));
 
             let mut running = JoinSet::new();
             for disk in this.disks_to_challenge(&topology) {
                 let this = this.clone();
-                let room = room.clone();
+                let permits = permits.clone();
                 let topology = topology.clone();
                 running.spawn_boxed(async move {
-                    let _place = room.acquire_owned().await;
+                    let _permit = permits.acquire_owned().await;
                     let task = wmall_traces::task("challenge", Some(&disk.id), None);
                     let outcome = this.challenge(&topology, &disk).instrument(task).await;
                     (disk, outcome)
@@ -207,7 +207,7 @@ impl Challenger {
                         .count_challenge(disk.id, outcome == Outcome::Proven);
                 }
 
-                let Some(why) = memory.record((disk.id, disk.incarnation), outcome) else {
+                let Some(why) = history.record((disk.id, disk.incarnation), outcome) else {
                     continue;
                 };
                 tracing::error!(
@@ -234,13 +234,13 @@ impl Challenger {
         }
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         crate::raft::is_leader(&self.raft)
     }
 
     /// Returns the disks to challenge: those that are responsive and not quarantined.
     fn disks_to_challenge(&self, topology: &Topology) -> Vec<DiskInfo> {
-        let silent = self.liveness.silent(topology, Instant::now());
+        let silent = self.liveness.unavailable_disks(topology, Instant::now());
         topology
             .disks
             .values()
@@ -281,15 +281,22 @@ impl Challenger {
         };
 
         let target = Target::data(&node.name, &node.address);
-        let mut outcome = self.ask(&target, disk, &challenge, &expected).await;
+        let mut outcome = self
+            .send_challenge(&target, disk, &challenge, &expected)
+            .await;
         if outcome == Outcome::Withheld {
             // A node that is stopping or starting does not respond either. Wait until its missing heartbeats
             // would show.
-            tokio::time::sleep(DEADLINE).await;
-            let silent = self.liveness.silent(&self.state.topology(), Instant::now());
+            tokio::time::sleep(CHALLENGE_TIMEOUT).await;
+            let silent = self
+                .liveness
+                .unavailable_disks(&self.state.topology(), Instant::now());
             outcome = match silent.contains(&disk.id) || self.links.is_cut_off_from(&target).await {
                 true => Outcome::Unclear,
-                false => self.ask(&target, disk, &challenge, &expected).await,
+                false => {
+                    self.send_challenge(&target, disk, &challenge, &expected)
+                        .await
+                }
             };
         }
 
@@ -301,7 +308,9 @@ impl Challenger {
         }
 
         // The piece may have been deleted or moved, or the node may have died, since the challenge was sent.
-        let silent = self.liveness.silent(&self.state.topology(), Instant::now());
+        let silent = self
+            .liveness
+            .unavailable_disks(&self.state.topology(), Instant::now());
         if silent.contains(&disk.id)
             || !self
                 .state
@@ -340,10 +349,10 @@ impl Challenger {
     fn has_vouched(&self, disk: &DiskInfo, expected: &Expected) -> bool {
         let epoch = self.state.counters().1.feed_epoch;
         self.liveness
-            .has_followed(&disk.node, (epoch, expected.committed_at), Instant::now())
+            .has_read_feed(&disk.node, (epoch, expected.committed_at), Instant::now())
     }
 
-    async fn ask(
+    async fn send_challenge(
         &self,
         target: &Target,
         disk: &DiskInfo,
@@ -351,24 +360,31 @@ impl Challenger {
         expected: &Expected,
     ) -> Outcome {
         let request = DataRequest::Challenge(challenge.clone()).into();
-        match self.endpoint.call(target, &request, DEADLINE).await {
-            Ok(Response::Challenged(answer)) => self.judge(disk, challenge, expected, &answer),
+        match self
+            .endpoint
+            .call(target, &request, CHALLENGE_TIMEOUT)
+            .await
+        {
+            Ok(Response::Challenged(answer)) => {
+                self.verify_answer(disk, challenge, expected, &answer)
+            }
             Ok(_) => Outcome::Failed,
             Err(error) => outcome_of_error(&error),
         }
     }
 
-    fn judge(
+    fn verify_answer(
         &self,
         disk: &DiskInfo,
         challenge: &Challenge,
         expected: &Expected,
         answer: &ChallengeAnswer,
     ) -> Outcome {
-        let said = &answer.attested.attestation;
-        let names_it = (said.disk, said.incarnation) == (disk.id, disk.incarnation)
-            && said.nonce == challenge.nonce
-            && (said.pool, said.chunk, said.slot)
+        let attestation = &answer.attested.attestation;
+        let matches_challenge = (attestation.disk, attestation.incarnation)
+            == (disk.id, disk.incarnation)
+            && attestation.nonce == challenge.nonce
+            && (attestation.pool, attestation.chunk, attestation.slot)
                 == (challenge.pool, challenge.chunk, challenge.slot)
             && answer.piece_length == expected.piece_length;
         let signed = || {
@@ -386,7 +402,7 @@ impl Challenger {
             )
         };
 
-        if names_it && signed() && proven() {
+        if matches_challenge && signed() && proven() {
             Outcome::Proven
         } else {
             Outcome::Failed
@@ -410,8 +426,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn three_of_the_last_sixteen_are_too_many() {
-        let mut memory = Memory::default();
+    fn three_failures_in_sixteen_quarantine_a_disk() {
+        let mut memory = ChallengeHistory::default();
         let disk = (DiskId(1), Incarnation([1; 16]));
         let mut note = |outcome| memory.record(disk, outcome);
 
@@ -432,13 +448,13 @@ mod tests {
     }
 
     #[test]
-    fn repeated_evasion_counts_as_failure_and_a_proof_never_quarantines() {
-        let mut memory = Memory::default();
+    fn repeated_evasion_counts_as_failure() {
+        let mut memory = ChallengeHistory::default();
         let disk = (DiskId(1), Incarnation([1; 16]));
         let mut note = |outcome| memory.record(disk, outcome);
 
         for _ in 0..2 {
-            (0..PATIENCE).for_each(|_| assert_eq!(note(Outcome::Evaded), None));
+            (0..MAX_EVASIONS).for_each(|_| assert_eq!(note(Outcome::Evaded), None));
             assert_eq!(note(Outcome::Evaded), None);
         }
 

@@ -4,7 +4,7 @@
 //! that members and data nodes report. A minority of wrong clocks therefore cannot affect retention, locks,
 //! fences or expiry.
 //!
-//! `advance` and `followed` hold the rules. The rest is in-memory state: each node's last reported time and
+//! `advance` and `follower_time_ms` hold the rules. The rest is in-memory state: each node's last reported time and
 //! the last reading. It is bounded by the number of members and registered data nodes.
 
 use std::collections::HashMap;
@@ -57,18 +57,18 @@ fn advance(before: Clock, elapsed_ms: u64, median: Option<u64>) -> u64 {
 /// `moved_ms` is the last entry's time, `stored_ms`, plus the monotonic time elapsed since. It is capped at
 /// the member's wall clock, `own_ms`, because it would otherwise run ahead without bound while the cluster
 /// clock is stopped.
-fn followed(stored_ms: u64, moved_ms: u64, own_ms: u64) -> u64 {
+fn follower_time_ms(stored_ms: u64, moved_ms: u64, own_ms: u64) -> u64 {
     stored_ms.max(moved_ms.min(own_ms))
 }
 
 /// A time that a node reported, and when the report arrived.
 #[derive(Clone, Copy)]
-struct Heard {
+struct ClockReport {
     now_ms: u64,
     at: Instant,
 }
 
-impl Heard {
+impl ClockReport {
     /// Extrapolates the node's clock to `now`.
     fn now_ms(&self, now: Instant) -> u64 {
         self.now_ms
@@ -77,9 +77,9 @@ impl Heard {
 }
 
 #[derive(Default)]
-struct Memory {
+struct ClockState {
     /// The last reported time of each node, by name. Members and data nodes never share a name.
-    heard: HashMap<String, Heard>,
+    reports: HashMap<String, ClockReport>,
     /// The last reading and when it was taken. `None` unless this member is the leader.
     last: Option<(Clock, Instant)>,
     /// The time in the last applied entry, and when this member first saw it.
@@ -92,7 +92,7 @@ pub struct ClusterClock {
     name: NodeName,
     state: Arc<State>,
     raft: OnceLock<Raft>,
-    memory: Mutex<Memory>,
+    memory: Mutex<ClockState>,
 }
 
 /// The cluster time and each node's clock skew, for the cluster status.
@@ -123,15 +123,15 @@ impl ClusterClock {
         let _ = self.raft.set(raft);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Memory> {
+    fn lock(&self) -> MutexGuard<'_, ClockState> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records the wall-clock time that another node reported.
-    pub(crate) fn hear(&self, name: &str, now_ms: u64) {
-        self.lock().heard.insert(
+    pub(crate) fn record_report(&self, name: &str, now_ms: u64) {
+        self.lock().reports.insert(
             name.to_string(),
-            Heard {
+            ClockReport {
                 now_ms,
                 at: Instant::now(),
             },
@@ -189,8 +189,8 @@ impl ClusterClock {
     /// Returns the cluster time to report to other processes. Returns `None` if it may be stale, because no
     /// leader is known or the clock has not started.
     pub(crate) fn reportable_ms(&self) -> Option<u64> {
-        let led = self.raft.get()?.metrics().borrow().current_leader.is_some();
-        (led && !self.state.clock().may_jump).then(|| self.now_ms())
+        let has_leader = self.raft.get()?.metrics().borrow().current_leader.is_some();
+        (has_leader && !self.state.clock().may_jump).then(|| self.now_ms())
     }
 
     /// Returns the cluster time in milliseconds since the Unix epoch.
@@ -209,12 +209,12 @@ impl ClusterClock {
         if !self.raft.get().is_some_and(is_leader) {
             memory.last = None;
             memory.leading_since = None;
-            let moved_ms = Heard {
+            let moved_ms = ClockReport {
                 now_ms: stored.now_ms,
                 at: seen_at,
             }
             .now_ms(now);
-            return followed(stored.now_ms, moved_ms, wmall_runtime::clock::now_ms());
+            return follower_time_ms(stored.now_ms, moved_ms, wmall_runtime::clock::now_ms());
         }
 
         memory.leading_since.get_or_insert(now);
@@ -224,7 +224,7 @@ impl ClusterClock {
             .unwrap_or((stored, seen_at));
 
         // The clock may jump only once, so wait until enough nodes have reported their time.
-        let enough = !last.may_jump || self.has_heard_enough(&memory, now);
+        let enough = !last.may_jump || self.has_enough_reports(&memory, now);
         let readings = if enough {
             self.readings(&memory, now)
         } else {
@@ -241,7 +241,7 @@ impl ClusterClock {
         );
 
         memory
-            .heard
+            .reports
             .retain(|_, heard| now.saturating_duration_since(heard.at) < REPORT_TTL);
 
         // Keep the old reading until the clock advances, so that frequent calls do not lose fractions of a
@@ -260,12 +260,12 @@ impl ClusterClock {
 
     /// Returns whether at least half of the data nodes have reported their time, or this member has been the
     /// leader long enough for them to do so.
-    fn has_heard_enough(&self, memory: &Memory, now: Instant) -> bool {
+    fn has_enough_reports(&self, memory: &ClockState, now: Instant) -> bool {
         let topology = self.state.topology();
         let heard = topology
             .nodes
             .keys()
-            .filter(|node| memory.heard.contains_key(node.as_str()))
+            .filter(|node| memory.reports.contains_key(node.as_str()))
             .count();
         let waited = memory
             .leading_since
@@ -275,10 +275,10 @@ impl ClusterClock {
 
     /// Returns the current readings of all recently reported clocks, including this member's. Returns `None`
     /// unless they include a majority of the voters.
-    fn readings(&self, memory: &Memory, now: Instant) -> Option<Vec<(String, u64)>> {
+    fn readings(&self, memory: &ClockState, now: Instant) -> Option<Vec<(String, u64)>> {
         let own = (self.name.to_string(), wmall_runtime::clock::now_ms());
         let fresh = memory
-            .heard
+            .reports
             .iter()
             .filter(|(_, heard)| now.saturating_duration_since(heard.at) < REPORT_TTL);
         let others = fresh.map(|(name, heard)| (name.clone(), heard.now_ms(now)));
@@ -314,14 +314,14 @@ impl ClusterClock {
             };
         };
 
-        let of = |(name, ms): (String, u64)| {
+        let to_status = |(name, ms): (String, u64)| {
             let off_ms = ms.cast_signed().saturating_sub(middle.cast_signed());
             Some(ClockStatus {
                 name: NodeName::new(name).ok()?,
                 off_ms,
             })
         };
-        let mut all: Vec<ClockStatus> = readings.into_iter().filter_map(of).collect();
+        let mut all: Vec<ClockStatus> = readings.into_iter().filter_map(to_status).collect();
         all.sort_by(|a, b| a.name.cmp(&b.name));
 
         let behind_ms = middle.saturating_sub(now_ms);
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minority_of_the_clocks_moves_nothing() {
+    fn median_ignores_a_minority_of_wrong_clocks() {
         assert_eq!(median(vec![]), None);
         assert_eq!(median(vec![7]), Some(7));
         assert_eq!(median(vec![9, 7]), Some(7), "of two the lower one");
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_rises_with_the_median_and_never_above_it() {
+    fn clock_never_advances_past_the_median() {
         assert_eq!(advance(clock(1000), 50, Some(1050)), 1050);
         assert_eq!(
             advance(clock(1000), 50, Some(1020)),
@@ -376,27 +376,27 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_of_a_clock_that_stands_still_goes_no_further_than_its_own() {
+    fn follower_time_is_capped_by_its_wall_clock() {
         assert_eq!(
-            followed(1000, 1500, 1600),
+            follower_time_ms(1000, 1500, 1600),
             1500,
             "it moves on between entries"
         );
         assert_eq!(
-            followed(1000, 90_000, 1600),
+            follower_time_ms(1000, 90_000, 1600),
             1600,
             "a cluster's clock that has stood still for long"
         );
         assert_eq!(
-            followed(1000, 1500, 900),
+            follower_time_ms(1000, 1500, 900),
             1000,
             "its own clock is behind: never before the last entry"
         );
-        assert_eq!(followed(1000, 1000, 9000), 1000);
+        assert_eq!(follower_time_ms(1000, 1000, 9000), 1000);
     }
 
     #[test]
-    fn clock_advances_at_most_twice_as_fast_when_a_majority_is_ahead() {
+    fn clock_catches_up_at_most_twice_as_fast() {
         const YEAR: u64 = 365 * 86_400_000;
         let mut now = clock(1000);
 
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_cluster_and_a_restored_one_begin_with_the_median() {
+    fn new_or_restored_clock_jumps_to_the_median() {
         let new = Clock::default();
         assert_eq!(advance(new, 0, Some(1_700_000_000_000)), 1_700_000_000_000);
         assert_eq!(advance(new, 0, None), 0);

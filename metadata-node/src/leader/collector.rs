@@ -1,7 +1,7 @@
 //! Garbage collection: the leader finds items that have expired and proposes their removal. The state machine
 //! checks each item again when it applies the command, so a stale proposal is harmless.
 //!
-//! One task runs a round every second. A round handles a bounded batch of each kind of item (see [`PAGE`]),
+//! One task runs a round every second. A round handles a bounded batch of each kind of item (see [`MAX_EXPIRED_ITEMS`]),
 //! and the next round starts immediately if more remain.
 
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use super::propose::Proposer;
 use crate::types::Raft;
 
 /// Interval between rounds when there is no backlog.
-const ROUND: Duration = Duration::from_secs(1);
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum age of the last entry's timestamp, in milliseconds, before the leader proposes a `Tick`.
 const TICK_MS: u64 = 60_000;
 /// Maximum number of expired items per command.
-const PAGE: usize = 256;
+const MAX_EXPIRED_ITEMS: usize = 256;
 /// Maximum number of chunks or upload parts per command.
-const CHUNKS: usize = 4096;
+const MAX_CHUNKS: usize = 4096;
 /// Maximum number of chunk references that one `ReleaseLists` command releases.
 const MAX_RELEASED_CHUNKS: u64 = 8192;
 
@@ -67,7 +67,7 @@ impl Collector {
         let _frame = Frame::enter("garbage collection");
         loop {
             let task = || wmall_traces::task("garbage collection", None, None);
-            let more = if self.leads() {
+            let more = if self.is_leader() {
                 self.round().instrument(task()).await
             } else {
                 Ok(false)
@@ -75,20 +75,20 @@ impl Collector {
 
             match more {
                 Ok(true) => {}
-                Ok(false) => tokio::time::sleep(ROUND).await,
+                Ok(false) => tokio::time::sleep(ROUND_INTERVAL).await,
                 Err(error) => {
                     tracing::info!(
                         name: "removal_round_failed_retrying",
                         %error,
                         "garbage collection round failed; retrying"
                     );
-                    tokio::time::sleep(ROUND).await;
+                    tokio::time::sleep(ROUND_INTERVAL).await;
                 }
             }
         }
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         crate::raft::is_leader(&self.raft)
     }
 
@@ -139,12 +139,15 @@ impl Collector {
                 .await?;
         }
 
-        let due = self.state.due(now, PAGE).map_err(RpcError::internal)?;
+        let due = self
+            .state
+            .due(now, MAX_EXPIRED_ITEMS)
+            .map_err(RpcError::internal)?;
         // Expire nothing while deletion is held: a restore may have brought back the removal of an
         // object that was later undeleted.
         if !due.is_empty() && !counters.deletion_held {
             // A bucket is removed in steps and stays due until the last one.
-            more |= due.len() == PAGE
+            more |= due.len() == MAX_EXPIRED_ITEMS
                 || due
                     .iter()
                     .any(|(_, what)| matches!(what, Due::Bucket(_) | Due::Multipart(_)));
@@ -169,10 +172,10 @@ impl Collector {
         let up_to = now.saturating_sub(self.graces.condemned_ms);
         let chunks = self
             .state
-            .condemned(up_to, CHUNKS)
+            .condemned(up_to, MAX_CHUNKS)
             .map_err(RpcError::internal)?;
         if !chunks.is_empty() {
-            more |= chunks.len() == CHUNKS;
+            more |= chunks.len() == MAX_CHUNKS;
             self.proposer
                 .propose(None, Command::DeleteChunks(chunks))
                 .await?;
@@ -192,10 +195,10 @@ impl Collector {
 
         let parts = self
             .state
-            .fenced_parts(CHUNKS)
+            .fenced_parts(MAX_CHUNKS)
             .map_err(RpcError::internal)?;
         if !parts.is_empty() {
-            more |= parts.len() == CHUNKS;
+            more |= parts.len() == MAX_CHUNKS;
             self.proposer
                 .propose(None, Command::DropParts(parts))
                 .await?;

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use wmall_proto::NodeName;
 use wmall_proto::health::{GatewayReport, GatewayStatus, GatewayTraffic, Traffic};
 
-struct Reported {
+struct LastReport {
     at: Instant,
     report: GatewayReport,
     traffic: Option<Traffic>,
 }
 
 #[derive(Default)]
-pub(crate) struct GatewayReports(Mutex<HashMap<NodeName, Reported>>);
+pub(crate) struct GatewayReports(Mutex<HashMap<NodeName, LastReport>>);
 
 impl GatewayReports {
     /// Records a report, and prunes the reports of gateways that are not in `known`, which must be
@@ -26,7 +26,7 @@ impl GatewayReports {
         let traffic = reports.get(name).and_then(|last| last.traffic);
         reports.insert(
             name.clone(),
-            Reported {
+            LastReport {
                 at: Instant::now(),
                 report,
                 traffic,

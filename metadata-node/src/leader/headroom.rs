@@ -55,17 +55,17 @@ pub(super) struct Headroom {
 /// The space reserved for one move. It is released [`REPORT_DELAY`] after the reservation is
 /// dropped.
 pub(super) struct Reservation {
-    all: Arc<AtomicU64>,
+    total_reserved: Arc<AtomicU64>,
     bytes: u64,
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let all = self.all.clone();
+        let total_reserved = self.total_reserved.clone();
         let bytes = self.bytes;
         wmall_tasks::spawn(async move {
             tokio::time::sleep(REPORT_DELAY).await;
-            all.fetch_sub(bytes, Relaxed);
+            total_reserved.fetch_sub(bytes, Relaxed);
         });
     }
 }
@@ -104,7 +104,7 @@ impl Headroom {
             {
                 self.reserved_bytes.fetch_add(bytes, Relaxed);
                 return Ok(Reservation {
-                    all: self.reserved_bytes.clone(),
+                    total_reserved: self.reserved_bytes.clone(),
                     bytes,
                 });
             }

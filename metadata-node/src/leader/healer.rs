@@ -25,7 +25,7 @@ pub(super) async fn run(raft: Raft, reencoder: Arc<Reencoder>) {
         let started = Instant::now();
         if crate::raft::is_leader(&raft)
             && reencoder.state.feature_level() >= WHOLE_COPIES
-            && let Err(error) = pass(&reencoder).await
+            && let Err(error) = heal_lost_files(&reencoder).await
         {
             tracing::warn!(%error, "cannot search other pools for lost files; retrying");
         }
@@ -34,14 +34,16 @@ pub(super) async fn run(raft: Raft, reencoder: Arc<Reencoder>) {
 }
 
 /// If any chunk is lost, tries to repair each file that is stored in several pools.
-async fn pass(reencoder: &Reencoder) -> Result<(), ClientError> {
+async fn heal_lost_files(reencoder: &Reencoder) -> Result<(), ClientError> {
     let state = reencoder.state.clone();
     let topology = state.topology();
     if topology.pools.len() < 2 {
         return Ok(());
     }
 
-    let silent = reencoder.liveness.silent(&topology, Instant::now());
+    let silent = reencoder
+        .liveness
+        .unavailable_disks(&topology, Instant::now());
     let grades = wmall_tasks::blocking(move || state.grades(&silent))
         .await
         .map_err(RpcError::internal)?;

@@ -108,7 +108,7 @@ impl LinkMonitor {
         let up = topology
             .nodes
             .values()
-            .filter(|node| self.liveness.of(&node.name, Instant::now()).0 == NodeState::Up);
+            .filter(|node| self.liveness.node_state(&node.name, Instant::now()).0 == NodeState::Up);
         let by_zone = BTreeMap::from_iter(
             up.rev()
                 .map(|node| (&node.zone, Target::data(&node.name, &node.address))),

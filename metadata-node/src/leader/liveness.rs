@@ -26,12 +26,12 @@ const DUPLICATE_GONE_AFTER: Duration = Duration::from_secs(30);
 const FIRST_HEARTBEAT_WAIT: Duration = Duration::from_secs(5);
 
 /// Window over which a node's returns from silence are counted, up to `MAX_RETURNS`.
-const RETURNS_FOR: Duration = Duration::from_secs(3600);
+const RETURNS_WINDOW: Duration = Duration::from_secs(3600);
 const MAX_RETURNS: usize = 32;
 
 /// A node's last heartbeat and recent history.
 #[derive(Clone)]
-struct Heard {
+struct LastHeartbeat {
     at: Instant,
     /// Start of the current unbroken run of heartbeats.
     since: Instant,
@@ -44,11 +44,11 @@ struct Heard {
 }
 
 #[derive(Default)]
-struct Memory {
+struct LivenessState {
     /// When this member became the leader. `None` while it is not the leader.
     leading_since: Option<Instant>,
     // Bounded by the number of registered nodes: other heartbeats are rejected before they get here.
-    heard: HashMap<NodeName, Heard>,
+    heard: HashMap<NodeName, LastHeartbeat>,
     /// Per node, the process that wants to replace the registered one at the same host name, and when it
     /// first asked. Bounded like `heard`.
     successors: HashMap<NodeName, ([u8; 16], Instant)>,
@@ -57,7 +57,7 @@ struct Memory {
     /// Each disk's passed and failed challenges. Bounded by the number of disks that this leader has known.
     challenges: HashMap<DiskId, (u64, u64)>,
     /// A random id that distinguishes these challenge counts from the counts of other leaders.
-    tally: u64,
+    tally_id: u64,
 }
 
 /// Time a node gets to find a new leader, in addition to `suspect_after`. Its connection to a dead leader
@@ -68,7 +68,7 @@ const LEADER_DISCOVERY_GRACE: Duration = Duration::from_secs(3);
 pub struct Liveness {
     suspect_after: Duration,
     down_after: Duration,
-    memory: Mutex<Memory>,
+    memory: Mutex<LivenessState>,
 }
 
 impl Liveness {
@@ -81,19 +81,19 @@ impl Liveness {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Memory> {
+    fn lock(&self) -> MutexGuard<'_, LivenessState> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records whether this member is the leader. Any change clears the table.
-    pub fn leads(&self, leads: bool, now: Instant) {
+    pub fn set_leading(&self, leads: bool, now: Instant) {
         let mut memory = self.lock();
         if leads != memory.leading_since.is_some() {
-            let tally = u64::from_le_bytes(wmall_runtime::random::bytes());
-            *memory = Memory {
+            let tally_id = u64::from_le_bytes(wmall_runtime::random::bytes());
+            *memory = LivenessState {
                 leading_since: leads.then_some(now),
-                tally,
-                ..Memory::default()
+                tally_id,
+                ..LivenessState::default()
             };
         }
     }
@@ -108,7 +108,7 @@ impl Liveness {
     /// Returns the id of the counts, and each disk's passed and failed challenges.
     pub(crate) fn challenges(&self) -> (u64, HashMap<DiskId, (u64, u64)>) {
         let memory = self.lock();
-        (memory.tally, memory.challenges.clone())
+        (memory.tally_id, memory.challenges.clone())
     }
 
     /// Returns how long this member has been the leader, or `None` if it is not.
@@ -175,7 +175,7 @@ impl Liveness {
     /// Returns `true` if the registered process has sent a heartbeat since the first rejection, which proves
     /// that both are running. A rejection alone does not: a node restarted at a new address is also rejected
     /// until its old process times out.
-    pub fn refuse(&self, node: &NodeName, now: Instant) -> bool {
+    pub fn record_rejection(&self, node: &NodeName, now: Instant) -> bool {
         let mut memory = self.lock();
         let heard = memory.heard.get(node).map(|heard| heard.at);
         let (since, last) = memory.refused.entry(node.clone()).or_insert((now, now));
@@ -187,12 +187,12 @@ impl Liveness {
     }
 
     /// Clears the record of rejections for `node` after a process has registered under that name.
-    pub fn admit(&self, node: &NodeName) {
+    pub fn clear_rejections(&self, node: &NodeName) {
         self.lock().refused.remove(node);
     }
 
     /// Records a heartbeat.
-    pub fn hear(&self, heartbeat: Heartbeat, now: Instant) {
+    pub fn record_heartbeat(&self, heartbeat: Heartbeat, now: Instant) {
         let disks = heartbeat.disks.into_iter().map(|d| (d.disk, d)).collect();
         let feed = (heartbeat.feed_epoch, heartbeat.feed);
 
@@ -210,7 +210,7 @@ impl Liveness {
             returns.drain(..returns.len().saturating_sub(MAX_RETURNS));
         }
 
-        let heard = Heard {
+        let heard = LastHeartbeat {
             at: now,
             since,
             feed,
@@ -230,7 +230,7 @@ impl Liveness {
         heard
             .returns
             .iter()
-            .filter(|at| now.saturating_duration_since(**at) < RETURNS_FOR)
+            .filter(|at| now.saturating_duration_since(**at) < RETURNS_WINDOW)
             .count() as u64
     }
 
@@ -241,7 +241,7 @@ impl Liveness {
 
     /// Returns whether the node has read the commit feed up to the given position, or has had
     /// [`FOLLOW_GRACE`] to do so.
-    pub fn has_followed(&self, node: &NodeName, (epoch, index): (u64, u64), now: Instant) -> bool {
+    pub fn has_read_feed(&self, node: &NodeName, (epoch, index): (u64, u64), now: Instant) -> bool {
         let memory = self.lock();
         let Some(heard) = memory.heard.get(node) else {
             return false;
@@ -252,7 +252,7 @@ impl Liveness {
 
     /// Returns a node's state, the time since its last heartbeat (`None` if this leader has received none),
     /// and its disks' last reports.
-    pub fn of(
+    pub fn node_state(
         &self,
         node: &NodeName,
         now: Instant,
@@ -264,14 +264,14 @@ impl Liveness {
 
         let heard = memory.heard.get(node);
         let silent = now.saturating_duration_since(heard.map_or(since, |h| h.at.max(since)));
-        let patience = if heard.is_some() {
+        let grace = if heard.is_some() {
             Duration::ZERO
         } else {
             LEADER_DISCOVERY_GRACE
         };
         let state = if silent >= self.down_after {
             NodeState::Down
-        } else if silent >= self.suspect_after + patience {
+        } else if silent >= self.suspect_after + grace {
             NodeState::Suspect
         } else {
             NodeState::Up
@@ -283,18 +283,18 @@ impl Liveness {
 
     /// Returns the nodes in the cluster map that are not up. Empty unless this member is the leader.
     pub fn silent_nodes(&self, topology: &Topology, now: Instant) -> Vec<NodeName> {
-        let silent = |n: &&NodeName| self.of(n, now).0 != NodeState::Up;
+        let silent = |n: &&NodeName| self.node_state(n, now).0 != NodeState::Up;
         topology.nodes.keys().filter(silent).cloned().collect()
     }
 
     /// Returns the unavailable disks: those on nodes that are not up, those that have failed or are missing
     /// from their node's heartbeat, and those in quarantine. A member that is not the leader returns only the
     /// quarantined disks.
-    pub fn silent(&self, topology: &Topology, now: Instant) -> UnavailableDisks {
+    pub fn unavailable_disks(&self, topology: &Topology, now: Instant) -> UnavailableDisks {
         let mut silent = UnavailableDisks::new();
         for node in topology.nodes.keys() {
-            let (state, heard, beats) = self.of(node, now);
-            let counts = |id: &DiskId| match (state, heard) {
+            let (state, heard, beats) = self.node_state(node, now);
+            let is_available = |id: &DiskId| match (state, heard) {
                 (NodeState::Up, Some(_)) => beats.get(id).is_some_and(|b| !b.failed),
                 (NodeState::Up, None) => true,
                 _ => false,
@@ -302,7 +302,7 @@ impl Liveness {
             let disks = topology.disks.values().filter(|d| d.node == *node);
             silent.extend(
                 disks
-                    .filter(|d| !d.is_trusted() || !counts(&d.id))
+                    .filter(|d| !d.is_trusted() || !is_available(&d.id))
                     .map(|d| d.id),
             );
         }
@@ -315,19 +315,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_leader_counts_from_its_own_election() {
+    fn new_leader_counts_silence_from_its_election() {
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
         let node = NodeName::new("data-1").unwrap();
         let start = Instant::now();
         let at = |s| start + Duration::from_secs(s);
 
-        liveness.leads(true, start);
+        liveness.set_leading(true, start);
         assert_eq!(
-            liveness.of(&node, at(5)).0,
+            liveness.node_state(&node, at(5)).0,
             NodeState::Up,
             "it may still look for the new leader"
         );
-        assert_eq!(liveness.of(&node, at(6)).0, NodeState::Suspect);
+        assert_eq!(liveness.node_state(&node, at(6)).0, NodeState::Suspect);
 
         let heartbeat = Heartbeat {
             node: node.clone(),
@@ -340,8 +340,11 @@ mod tests {
             feed: 0,
             feed_epoch: 0,
         };
-        assert!(!liveness.refuse(&node, at(3)), "its silence may show yet");
-        liveness.hear(heartbeat.clone(), at(4));
+        assert!(
+            !liveness.record_rejection(&node, at(3)),
+            "its silence may show yet"
+        );
+        liveness.record_heartbeat(heartbeat.clone(), at(4));
         assert!(liveness.heard_after(&node, at(3)) && !liveness.heard_after(&node, at(4)));
         assert_eq!(liveness.led_for(at(5)), Some(Duration::from_secs(5)));
 
@@ -356,27 +359,30 @@ mod tests {
             [None, None, Some(true)]
         );
 
-        assert!(liveness.refuse(&node, at(8)), "both run");
-        assert!(!liveness.refuse(&node, at(38)), "that is another one");
-        liveness.admit(&node);
-        assert!(!liveness.refuse(&node, at(39)));
+        assert!(liveness.record_rejection(&node, at(8)), "both run");
+        assert!(
+            !liveness.record_rejection(&node, at(38)),
+            "that is another one"
+        );
+        liveness.clear_rejections(&node);
+        assert!(!liveness.record_rejection(&node, at(39)));
 
         let unheard = NodeName::new("data-2").unwrap();
         let has_gone = |at_s| liveness.has_gone(&unheard, [1; 16], at(at_s));
         assert_eq!([5, 9, 10].map(has_gone), [None, None, Some(true)]);
 
         assert_eq!(
-            liveness.of(&node, at(5)),
+            liveness.node_state(&node, at(5)),
             (NodeState::Up, Some(Duration::from_secs(1)), BTreeMap::new())
         );
-        assert_eq!(liveness.of(&node, at(604)).0, NodeState::Down);
+        assert_eq!(liveness.node_state(&node, at(604)).0, NodeState::Down);
 
-        let followed = |at_s, place| liveness.has_followed(&node, place, at(at_s));
+        let followed = |at_s, place| liveness.has_read_feed(&node, place, at(at_s));
         assert!(followed(5, (0, 0)) && !followed(5, (0, 1)) && !followed(5, (7, 0)));
         assert!(followed(604, (7, 9)), "it has had the time");
 
         assert_eq!(liveness.returns(&node, at(604)), 0);
-        liveness.hear(heartbeat, at(604));
+        liveness.record_heartbeat(heartbeat, at(604));
         assert_eq!(
             (
                 liveness.returns(&node, at(605)),
@@ -385,14 +391,14 @@ mod tests {
             (1, 0)
         );
 
-        liveness.leads(false, at(605));
+        liveness.set_leading(false, at(605));
         assert_eq!(liveness.led_for(at(606)), None);
-        liveness.leads(true, at(700));
+        liveness.set_leading(true, at(700));
         assert_eq!(
-            liveness.of(&node, at(702)).0,
+            liveness.node_state(&node, at(702)).0,
             NodeState::Up,
             "silence before the election is not counted"
         );
-        assert_eq!(liveness.of(&node, at(706)).0, NodeState::Suspect);
+        assert_eq!(liveness.node_state(&node, at(706)).0, NodeState::Suspect);
     }
 }

@@ -33,7 +33,7 @@ pub(crate) use links::LinkMonitor;
 pub use liveness::Liveness;
 pub use propose::Proposer;
 pub(crate) use propose::not_leader;
-pub(crate) use reach::{Failures, Reach};
+pub(crate) use reach::{NodeProber, ProbeFailures};
 pub use read_index::ReadIndex;
 pub(crate) use read_index::Witness;
 pub(crate) use repair::{RepairRules, Repairer};

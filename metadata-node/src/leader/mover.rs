@@ -22,31 +22,31 @@ use wmall_state::{DuePage, RuleKind, State};
 
 use super::clock::ClusterClock;
 use super::propose::Proposer;
-use super::reencode::{Pace, Reencoder};
+use super::reencode::{MoveRateLimiter, Reencoder};
 use crate::types::Raft;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of files of one bucket that move concurrently.
-const CONCURRENT: usize = 64;
+const MAX_CONCURRENT: usize = 64;
 /// Delay after a failure.
-const RETRY: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Clients use a bucket's previous pool for up to this many milliseconds after the bucket has moved.
 const SETTLE_MS: u64 = 2_500;
 /// The longest wait between two passes of the rules, unless a pass takes more than a tenth of that.
 const MAX_INTERVAL_MS: u64 = 3_600_000;
 
 #[derive(Default)]
-struct Report {
+struct TaskReport {
     stalled: Option<String>,
     savings: Savings,
 }
 
 /// For each task, why it is stalled and how much space its bucket's rules will free.
 #[derive(Default)]
-pub(crate) struct MoverReports(Mutex<BTreeMap<Task, Report>>);
+pub(crate) struct MoverReports(Mutex<BTreeMap<TaskKey, TaskReport>>);
 
 impl MoverReports {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Task, Report>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<TaskKey, TaskReport>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -76,21 +76,21 @@ impl MoverReports {
         all
     }
 
-    fn stall(&self, task: &Task, why: String) {
+    fn stall(&self, task: &TaskKey, why: String) {
         tracing::warn!(name: "move_stalled", bucket = %task.bucket, why, "a move or a lifecycle rule cannot finish; retrying");
         self.lock().entry(task.clone()).or_default().stalled = Some(why);
     }
 
-    fn end_pass(&self, task: &Task, pass: Pass, savings: Savings) {
+    fn end_pass(&self, task: &TaskKey, pass: PassOutcome, savings: Savings) {
         let mut reports = self.lock();
         let report = reports.entry(task.clone()).or_default();
         report.savings = savings;
-        report.stalled.take_if(|_| pass != Pass::Failed);
+        report.stalled.take_if(|_| pass != PassOutcome::Failed);
     }
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Task {
+struct TaskKey {
     bucket: BucketName,
     kind: RuleKind,
 }
@@ -108,7 +108,7 @@ enum Work {
 
 /// The result of a pass over a bucket, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Pass {
+enum PassOutcome {
     NothingDue,
     Moved,
     Failed,
@@ -132,13 +132,13 @@ impl Mover {
             this.reencoder.clone(),
         )));
 
-        let mut running = BTreeMap::<Task, (Work, AbortOnDropHandle<()>)>::new();
+        let mut running = BTreeMap::<TaskKey, (Work, AbortOnDropHandle<()>)>::new();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
 
             // The error can be ignored here, because an unreadable state database stops the
             // process.
-            let wanted = this.wanted().unwrap_or_default();
+            let wanted = this.desired_tasks().unwrap_or_default();
             running
                 .retain(|task, (work, _)| wanted.get(task).is_some_and(|(next, _)| next == work));
             this.reports
@@ -159,7 +159,7 @@ impl Mover {
     }
 
     /// Returns the tasks that should be running, each with the cursor to start from.
-    fn wanted(&self) -> Result<BTreeMap<Task, (Work, Cursor)>, StoreError> {
+    fn desired_tasks(&self) -> Result<BTreeMap<TaskKey, (Work, Cursor)>, StoreError> {
         let mut all = BTreeMap::new();
         let awaits_review = self.state.counters().1.deletion_held;
         if !crate::raft::is_leader(&self.raft)
@@ -172,7 +172,7 @@ impl Mover {
 
         for (bucket, rules) in self.state.lifecycles()? {
             for rule in rules.iter().filter(|rule| !rule.filter.is_disabled) {
-                let task = Task {
+                let task = TaskKey {
                     bucket: bucket.clone(),
                     kind: RuleKind::of(rule),
                 };
@@ -187,7 +187,7 @@ impl Mover {
             .into_iter()
             .filter(|stored| !stored.job.state.has_ended())
         {
-            let task = Task {
+            let task = TaskKey {
                 bucket: stored.request.bucket.clone(),
                 kind: RuleKind::Move,
             };
@@ -207,14 +207,14 @@ impl Mover {
         Ok(all)
     }
 
-    async fn work(self: Arc<Self>, task: Task, work: Work, mut cursor: Cursor) {
+    async fn work(self: Arc<Self>, task: TaskKey, work: Work, mut cursor: Cursor) {
         loop {
             let wait = self
                 .round(&task, &work, &mut cursor)
                 .await
                 .unwrap_or_else(|error| {
                     self.reports.stall(&task, error.reason);
-                    RETRY
+                    RETRY_DELAY
                 });
             tokio::time::sleep(wait).await;
         }
@@ -223,17 +223,17 @@ impl Mover {
     /// Makes one pass, and returns the time until the next one. A job ends when a whole pass finds nothing to move.
     async fn round(
         &self,
-        task: &Task,
+        task: &TaskKey,
         work: &Work,
         cursor: &mut Cursor,
     ) -> Result<Duration, RpcError> {
-        let is_whole = *cursor == Cursor::default();
+        let is_full_pass = *cursor == Cursor::default();
         let started_ms = self.clock.date_ms();
         let mut scanning = Duration::ZERO;
         let pass = self.pass(task, work, cursor, &mut scanning).await?;
 
         let wait = match work {
-            _ if pass == Pass::Failed => RETRY,
+            _ if pass == PassOutcome::Failed => RETRY_DELAY,
             Work::Rules(rules) => Duration::from_millis(
                 rules
                     .iter()
@@ -244,7 +244,9 @@ impl Mover {
                     .fold(MAX_INTERVAL_MS, u64::min)
                     .max(1000),
             ),
-            Work::Job { .. } if pass == Pass::Moved || !is_whole => return Ok(Duration::ZERO),
+            Work::Job { .. } if pass == PassOutcome::Moved || !is_full_pass => {
+                return Ok(Duration::ZERO);
+            }
             Work::Job {
                 number,
                 request,
@@ -265,18 +267,18 @@ impl Mover {
     /// scanning to `scanning`.
     async fn pass(
         &self,
-        task: &Task,
+        task: &TaskKey,
         work: &Work,
         cursor: &mut Cursor,
         scanning: &mut Duration,
-    ) -> Result<Pass, RpcError> {
+    ) -> Result<PassOutcome, RpcError> {
         let job = if let Work::Job { number, .. } = work {
             Some(*number)
         } else {
             None
         };
-        let pace = Pace::default();
-        let mut pass = Pass::NothingDue;
+        let pace = MoveRateLimiter::default();
+        let mut pass = PassOutcome::NothingDue;
         let mut savings = Savings::default();
 
         loop {
@@ -300,7 +302,7 @@ impl Mover {
                         task.bucket
                     );
                     self.reports.stall(task, reason);
-                    pass = Pass::Failed;
+                    pass = PassOutcome::Failed;
                 }
 
                 self.proposer
@@ -321,17 +323,17 @@ impl Mover {
                     .iter()
                     .map(|(file, due)| self.reencoder.run(*file, due, purpose, &pace)),
             );
-            let mut moving = stream::iter(moving).buffer_unordered(CONCURRENT);
+            let mut moving = stream::iter(moving).buffer_unordered(MAX_CONCURRENT);
             while let Some(moved) = moving.next().await {
                 if let Err(why) = &moved
-                    && pass != Pass::Failed
+                    && pass != PassOutcome::Failed
                 {
                     self.reports.stall(task, why.clone());
                 }
                 pass = pass.max(if moved.is_ok() {
-                    Pass::Moved
+                    PassOutcome::Moved
                 } else {
-                    Pass::Failed
+                    PassOutcome::Failed
                 });
             }
 
@@ -350,7 +352,7 @@ impl Mover {
         Ok(pass)
     }
 
-    async fn scan(&self, task: Task, work: Work, cursor: Cursor) -> Result<DuePage, RpcError> {
+    async fn scan(&self, task: TaskKey, work: Work, cursor: Cursor) -> Result<DuePage, RpcError> {
         let state = self.state.clone();
         let now_ms = self.clock.now_ms();
         let scanning = wmall_tasks::blocking(move || match work {

@@ -49,7 +49,7 @@ const MAX_COMMANDS: usize = 256;
 const MAX_BYTES: usize = 1 << 20;
 /// Maximum size of one command, in bytes. An entry must fit in one message even when such a command is added
 /// to an almost full batch.
-const MAX_COMMAND: usize = 4 << 20;
+const MAX_COMMAND_BYTES: usize = 4 << 20;
 /// Size in bytes above which an entry is test-decoded before it is proposed. The decoder limits memory use,
 /// and a decoded value is at most a few times larger than its encoding, so smaller entries always decode.
 const TEST_DECODE_ABOVE: usize = 512 << 10;
@@ -59,17 +59,17 @@ const IN_FLIGHT: usize = 3;
 /// with the same request id.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-struct Waiting {
+struct QueuedCommand {
     envelope: Envelope,
     bytes: usize,
-    _places: [Reservation<Holder>; 2],
+    _reservations: [Reservation<Holder>; 2],
     reply: oneshot::Sender<Result<Response, RpcError>>,
 }
 
 /// Handle for proposing commands to the Raft log.
 #[derive(Clone)]
 pub struct Proposer {
-    queue: mpsc::Sender<Waiting>,
+    queue: mpsc::Sender<QueuedCommand>,
     commands: Room<Holder>,
     bytes: Room<Holder>,
     /// Principal to which this member's own commands are charged.
@@ -145,7 +145,7 @@ impl Proposer {
     }
 
     /// Proposes a user's or operator's command, which is recorded in the audit log.
-    pub async fn propose_act(
+    pub async fn propose_audited(
         &self,
         request: Option<RequestId>,
         by: Actor,
@@ -173,7 +173,11 @@ impl Proposer {
     }
 
     /// Reserves queue capacity for one command and its bytes. Reserves both or neither.
-    fn places(&self, holder: &Holder, bytes: usize) -> Result<[Reservation<Holder>; 2], RpcError> {
+    fn reserve_capacity(
+        &self,
+        holder: &Holder,
+        bytes: usize,
+    ) -> Result<[Reservation<Holder>; 2], RpcError> {
         let privileged = holder.role.is_privileged();
         let full = |refusal| {
             let reason = match refusal {
@@ -198,12 +202,16 @@ impl Proposer {
     }
 
     async fn queue(&self, holder: Holder, envelope: Envelope) -> Result<Response, RpcError> {
-        self.agree(holder, envelope)
+        self.enqueue_and_wait(holder, envelope)
             .instrument(wmall_traces::step("agree on it and sync"))
             .await
     }
 
-    async fn agree(&self, holder: Holder, envelope: Envelope) -> Result<Response, RpcError> {
+    async fn enqueue_and_wait(
+        &self,
+        holder: Holder,
+        envelope: Envelope,
+    ) -> Result<Response, RpcError> {
         let _frame = Frame::enter("waiting for a quorum");
 
         // Let the retry of an applied command through even when space is low: it only returns the stored
@@ -217,9 +225,10 @@ impl Proposer {
         }
 
         let bytes = codec::encode(&envelope).len();
-        if bytes > MAX_COMMAND {
-            let reason =
-                format!("the command is {bytes} bytes long, but the limit is {MAX_COMMAND} bytes");
+        if bytes > MAX_COMMAND_BYTES {
+            let reason = format!(
+                "the command is {bytes} bytes long, but the limit is {MAX_COMMAND_BYTES} bytes"
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
 
@@ -230,12 +239,12 @@ impl Proposer {
                 "the metadata leader's command queue is full",
             )
         };
-        let _places = self.places(&holder, bytes)?;
+        let _reservations = self.reserve_capacity(&holder, bytes)?;
         self.queue
-            .try_send(Waiting {
+            .try_send(QueuedCommand {
                 envelope,
                 bytes,
-                _places,
+                _reservations,
                 reply,
             })
             .map_err(|_| full())?;
@@ -260,11 +269,11 @@ impl Proposer {
 }
 
 /// Batches queued commands into Raft entries, and sends each command's response to its caller.
-async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<Waiting>) {
-    let places = Arc::new(Semaphore::new(IN_FLIGHT));
+async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<QueuedCommand>) {
+    let permits = Arc::new(Semaphore::new(IN_FLIGHT));
     while let Some(first) = commands.recv().await {
         // Wait for an in-flight slot first, so that the batch can grow while earlier entries are written.
-        let Ok(place) = places.clone().acquire_owned().await else {
+        let Ok(permit) = permits.clone().acquire_owned().await else {
             return;
         };
         if first.reply.is_closed() {
@@ -315,10 +324,10 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         let raft = raft.clone();
         wmall_tasks::spawn(async move {
             let outcome = raft.client_write(payload).await;
-            drop(place);
+            drop(permit);
 
             let answers = outcome
-                .map_err(|e| refused(&e))
+                .map_err(|e| to_rpc_error(&e))
                 .and_then(|r| decode_answers(&r.data, added + replies.len()));
             match answers {
                 Ok(answers) => {
@@ -354,7 +363,7 @@ fn decode_answers(
         .collect())
 }
 
-fn refused(error: &RaftError<u64, ClientWriteError<u64, crate::types::Member>>) -> RpcError {
+fn to_rpc_error(error: &RaftError<u64, ClientWriteError<u64, crate::types::Member>>) -> RpcError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             not_leader(forward.leader_node.as_ref())
@@ -387,11 +396,11 @@ mod tests {
             role,
             name: name.parse().unwrap(),
         });
-        std::iter::from_fn(|| proposer.places(&holder, bytes).ok()).collect()
+        std::iter::from_fn(|| proposer.reserve_capacity(&holder, bytes).ok()).collect()
     }
 
     #[test]
-    fn an_operator_finds_room_whatever_users_have_queued() {
+    fn queue_reserves_capacity_for_operators() {
         let (queue, _waiting) = mpsc::channel(1);
         let name: NodeName = "metadata-1".parse().unwrap();
         let volumes = Volumes::new(name.clone());
@@ -402,7 +411,7 @@ mod tests {
         let store = wmall_kv::MemoryStore::default();
         let state = Arc::new(State::open(Box::new(store)).unwrap());
 
-        for bytes in [1, MAX_COMMAND] {
+        for bytes in [1, MAX_COMMAND_BYTES] {
             let commands = Room::new(COMMANDS);
             let room = Room::new(BYTES);
             let proposer = Proposer {

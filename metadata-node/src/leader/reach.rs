@@ -3,7 +3,7 @@
 //! Heartbeats are outgoing calls, so a node with a wrong address, a firewall or a full connection table looks
 //! healthy although nothing can reach it.
 //!
-//! One task on the leader ([`Reach::run`]) probes every node that is up in each round, [`MAX_CONCURRENT`] at a time.
+//! One task on the leader ([`NodeProber::run`]) probes every node that is up in each round, [`MAX_CONCURRENT`] at a time.
 //! A failed probe counts only if a heartbeat arrived after the probe began; a node that is stopping or
 //! starting is reported as unresponsive instead. Consecutive failures per node are kept in memory only, so a
 //! new leader starts without them.
@@ -27,7 +27,7 @@ use super::{ActivityLog, ClusterClock, Liveness};
 use crate::types::Raft;
 
 /// Timeout for a probe.
-const DEADLINE: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a heartbeat after a failed probe: two heartbeat intervals.
 const HEARTBEAT_WAIT: Duration = Duration::from_secs(2);
 /// Maximum number of concurrent probes.
@@ -35,9 +35,9 @@ const MAX_CONCURRENT: usize = 16;
 
 /// The number of consecutive failed probes of each node, with the address that was probed.
 #[derive(Default)]
-pub(crate) struct Failures(Mutex<HashMap<NodeName, (Address, u64)>>);
+pub(crate) struct ProbeFailures(Mutex<HashMap<NodeName, (Address, u64)>>);
 
-impl Failures {
+impl ProbeFailures {
     fn lock(&self) -> MutexGuard<'_, HashMap<NodeName, (Address, u64)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -73,23 +73,23 @@ impl Failures {
 }
 
 /// The task that probes data nodes while this member is the leader.
-pub(crate) struct Reach {
+pub(crate) struct NodeProber {
     pub(crate) raft: Raft,
     pub(crate) state: Arc<State>,
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) endpoint: Endpoint,
-    pub(crate) failures: Arc<Failures>,
+    pub(crate) failures: Arc<ProbeFailures>,
     pub(crate) activity: Arc<ActivityLog>,
     pub(crate) clock: Arc<ClusterClock>,
     /// Interval between probe rounds.
     pub(crate) every: Duration,
 }
 
-impl Reach {
+impl NodeProber {
     /// Runs probe rounds until aborted.
     pub(crate) async fn run(self) {
         let this = Arc::new(self);
-        let room = Arc::new(Semaphore::new(MAX_CONCURRENT));
+        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT));
         loop {
             tokio::time::sleep(this.every).await;
             if !crate::raft::is_leader(&this.raft) {
@@ -110,11 +110,11 @@ impl Reach {
                 .filter(|node| this.is_up(&node.name))
             {
                 let this = this.clone();
-                let room = room.clone();
+                let permits = permits.clone();
                 let node = node.clone();
                 running.spawn_boxed(async move {
-                    let _place = room.acquire_owned().await;
-                    this.call(&node).await;
+                    let _permit = permits.acquire_owned().await;
+                    this.probe(&node).await;
                 });
             }
 
@@ -129,7 +129,7 @@ impl Reach {
 
         let topology = self.state.topology();
         let delays = topology.nodes.keys().filter_map(|node| {
-            let (_, _, disks) = self.liveness.of(node, Instant::now());
+            let (_, _, disks) = self.liveness.node_state(node, Instant::now());
             disks.values().map(|disk| disk.delay_ms).max()
         });
 
@@ -139,21 +139,21 @@ impl Reach {
 
     /// Returns whether this leader has received a recent heartbeat from the node.
     fn is_up(&self, node: &NodeName) -> bool {
-        let (state, heard, _) = self.liveness.of(node, Instant::now());
+        let (state, heard, _) = self.liveness.node_state(node, Instant::now());
         state == NodeState::Up && heard.is_some()
     }
 
-    async fn call(&self, node: &NodeInfo) {
+    async fn probe(&self, node: &NodeInfo) {
         let target = Target::data(&node.name, &node.address);
         let begun = Instant::now();
-        let question = match self.state.counters().1.feature_level {
+        let request = match self.state.counters().1.feature_level {
             INSIGHT.. => MetadataRequest::Activity,
             _ => MetadataRequest::GetTopology { known: u64::MAX },
         };
 
         let response = self
             .endpoint
-            .call(&target, &question.into(), DEADLINE)
+            .call(&target, &request.into(), PROBE_TIMEOUT)
             .await;
         if let Ok(Response::Activity(counters)) = response {
             self.activity.record(&node.name, counters, Instant::now());
@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_count_in_a_row_and_for_an_address() {
+    fn consecutive_failures_count_per_address() {
         let at = |port| NodeInfo {
             name: "data-1".parse().unwrap(),
             zone: "z".parse().unwrap(),
@@ -198,7 +198,7 @@ mod tests {
             waiting_zone: None,
             maintenance_until_ms: None,
         };
-        let failures = Failures::default();
+        let failures = ProbeFailures::default();
         assert_eq!(failures.of(&at(1)), 0);
 
         (0..3).for_each(|_| failures.record(&at(1), false));

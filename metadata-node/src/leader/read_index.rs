@@ -17,18 +17,18 @@ use wmall_proto::{ErrorCode, RpcError};
 use wmall_traces::Frame;
 
 use super::propose::not_leader;
-use crate::raft::{Peers, Remote};
+use crate::raft::{Peers, RemoteMember};
 use crate::types::{Member, Raft};
 
 /// Maximum number of queued readers.
-const QUEUE: usize = 8192;
+const MAX_QUEUED: usize = 8192;
 /// Timeout for a read.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The next round starts after this time, even if the previous one is still in flight.
 const OVERLAP_AFTER: Duration = Duration::from_millis(20);
 
-type Waiting = oneshot::Sender<Result<(), RpcError>>;
+type WaitingReader = oneshot::Sender<Result<(), RpcError>>;
 
 /// The vote of a follower that forwards a call. The vote is read after the call began, so it counts
 /// as that follower's confirmation of the leader.
@@ -45,7 +45,7 @@ tokio::task_local! {
 
 impl Witness {
     /// Runs the handler of a forwarded call, with this witness available to `ReadIndex::wait`.
-    pub(crate) fn confirms<F: Future>(self, handling: F) -> impl Future<Output = F::Output> {
+    pub(crate) fn scope<F: Future>(self, handling: F) -> impl Future<Output = F::Output> {
         WITNESS.scope(self, handling)
     }
 }
@@ -54,13 +54,13 @@ impl Witness {
 #[derive(Clone)]
 pub struct ReadIndex {
     raft: Raft,
-    queue: mpsc::Sender<Waiting>,
+    queue: mpsc::Sender<WaitingReader>,
 }
 
 impl ReadIndex {
     /// Spawns the task that runs read-index rounds and returns a handle to it.
     pub(crate) fn start(raft: Raft, peers: Arc<Peers>) -> Self {
-        let (queue, waiting) = mpsc::channel(QUEUE);
+        let (queue, waiting) = mpsc::channel(MAX_QUEUED);
         wmall_tasks::spawn(run(raft.clone(), peers, waiting));
         Self { raft, queue }
     }
@@ -69,7 +69,7 @@ impl ReadIndex {
     pub async fn wait(&self) -> Result<(), RpcError> {
         let _frame = Frame::enter("waiting for the read index");
         if let Ok(witness) = WITNESS.try_with(Clone::clone)
-            && Box::pin(within_timeout(confirm_by(&self.raft, witness))).await?
+            && Box::pin(within_timeout(confirm_by_witness(&self.raft, witness))).await?
         {
             return Ok(());
         }
@@ -126,7 +126,7 @@ impl Leadership {
 
 /// Confirms leadership with a witness instead of heartbeats. Returns `false` if the witness's vote
 /// differs from the leader's, or if the two are not a majority.
-async fn confirm_by(raft: &Raft, witness: Witness) -> Result<bool, RpcError> {
+async fn confirm_by_witness(raft: &Raft, witness: Witness) -> Result<bool, RpcError> {
     let leadership = Leadership::of(raft).await?;
     let leader = leadership.vote.leader_id;
     if witness.vote != (leader.term, leader.node_id)
@@ -154,7 +154,7 @@ async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcE
         let Some(member) = membership.get_node(&id).cloned() else {
             continue;
         };
-        let remote = Remote {
+        let remote = RemoteMember {
             peers: peers.clone(),
             id,
             member,
@@ -182,9 +182,9 @@ async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcE
     leadership.until_applied(&raft).await
 }
 
-async fn run(raft: Raft, peers: Arc<Peers>, mut waiting: mpsc::Receiver<Waiting>) {
+async fn run(raft: Raft, peers: Arc<Peers>, mut waiting: mpsc::Receiver<WaitingReader>) {
     let mut arrived = Vec::new();
-    while waiting.recv_many(&mut arrived, QUEUE).await > 0 {
+    while waiting.recv_many(&mut arrived, MAX_QUEUED).await > 0 {
         let readers = std::mem::take(&mut arrived);
         let confirming = within_timeout(confirm_by_heartbeats(raft.clone(), peers.clone()));
         let round = wmall_tasks::spawn(async move {

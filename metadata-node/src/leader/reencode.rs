@@ -27,14 +27,14 @@ const WINDOW_BYTES: usize = 3 * LARGE_BYTES as usize;
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 
 /// Limits the rate of one bucket's moves.
-pub(super) struct Pace {
+pub(super) struct MoveRateLimiter {
     /// The time at which the bytes admitted so far are paid off at the limited rate.
     until: Mutex<Option<Instant>>,
     /// The bucket's share of the window while its rate is limited, so that it leaves room for others.
     share: Semaphore,
 }
 
-impl Default for Pace {
+impl Default for MoveRateLimiter {
     fn default() -> Self {
         Self {
             until: Mutex::default(),
@@ -43,7 +43,7 @@ impl Default for Pace {
     }
 }
 
-impl Pace {
+impl MoveRateLimiter {
     async fn admit(&self, bytes: usize, per_second: u64) {
         const CREDIT: Duration = Duration::from_millis(200);
         let mut until = self.until.lock().await;
@@ -63,8 +63,8 @@ pub(crate) struct Reencoder {
     pub(super) liveness: Arc<Liveness>,
     headroom: Headroom,
     upload_grace_ms: u64,
-    of_jobs: Semaphore,
-    of_rules: Semaphore,
+    job_window: Semaphore,
+    rule_window: Semaphore,
     client: Mutex<Option<(Instant, Client)>>,
 }
 
@@ -80,8 +80,8 @@ impl Reencoder {
             liveness,
             identity_dir,
             upload_grace_ms,
-            of_jobs: Semaphore::new(WINDOW_BYTES),
-            of_rules: Semaphore::new(WINDOW_BYTES),
+            job_window: Semaphore::new(WINDOW_BYTES),
+            rule_window: Semaphore::new(WINDOW_BYTES),
             headroom: Headroom::default(),
             client: Mutex::default(),
         }
@@ -123,7 +123,9 @@ impl Reencoder {
             .values()
             .filter(|table| table.pool.name == due.to.pool)
             .flat_map(|table| &table.rows);
-        let silent = self.liveness.silent(&topology, std::time::Instant::now());
+        let silent = self
+            .liveness
+            .unavailable_disks(&topology, std::time::Instant::now());
         match silent
             .into_iter()
             .find(|disk| rows.clone().any(|row| row.slots.contains(disk)))
@@ -143,7 +145,7 @@ impl Reencoder {
         file: FileId,
         due: &DueMove,
         purpose: Purpose,
-        pace: &Pace,
+        pace: &MoveRateLimiter,
     ) -> Result<(), String> {
         let bytes = due.plan.bytes.clamp(256 << 10, LARGE_BYTES.into()) as u32;
         let _share = pace
@@ -151,9 +153,9 @@ impl Reencoder {
             .acquire_many(due.to.bytes_per_second.map_or(0, |_| bytes))
             .await;
         let window = if matches!(purpose, Purpose::Move { job: None, .. }) {
-            &self.of_rules
+            &self.rule_window
         } else {
-            &self.of_jobs
+            &self.job_window
         };
         let _room = window.acquire_many(bytes).await;
 
@@ -184,7 +186,7 @@ impl Reencoder {
         file: FileId,
         due: &DueMove,
         purpose: Purpose,
-        pace: &Pace,
+        pace: &MoveRateLimiter,
     ) -> Result<(), ClientError> {
         let client = self.client().await?;
         let mut download = client.get(&Source::File(file), None).await?;

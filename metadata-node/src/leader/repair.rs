@@ -27,10 +27,10 @@ use super::{ClusterClock, Liveness, Proposer, Space};
 use crate::types::Raft;
 
 /// Normal interval between planning rounds.
-const ROUND: Duration = Duration::from_secs(1);
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between rounds while moves are making progress. The interval is also `BUSY_FACTOR` times
-/// the duration of the last round, up to `ROUND`, because part of each round blocks commits.
-const BUSY_ROUND: Duration = Duration::from_millis(250);
+/// the duration of the last round, up to `ROUND_INTERVAL`, because part of each round blocks commits.
+const BUSY_ROUND_INTERVAL: Duration = Duration::from_millis(250);
 const BUSY_FACTOR: u32 = 10;
 
 /// Settings for repair planning, which an operator can change at runtime.
@@ -50,14 +50,14 @@ pub(crate) struct Repairer {
     /// Interval between usage samples for the capacity forecast, in milliseconds.
     sample_ms: u64,
     clock: Arc<ClusterClock>,
-    known: Arc<Mutex<RepairMemory>>,
+    memory: Arc<Mutex<RepairMemory>>,
 }
 
 #[derive(Default)]
 struct RepairMemory {
     plan: RepairPlan,
     /// Version of the cluster map from which `plan` was computed.
-    map: u64,
+    map_version: u64,
     level: Option<CapacityLevel>,
     /// When each disk of a responsive node was first seen failed or missing. Bounded by the number of
     /// registered disks.
@@ -80,18 +80,18 @@ impl Repairer {
             rules,
             sample_ms,
             clock,
-            known: Arc::default(),
+            memory: Arc::default(),
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, RepairMemory> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn memory(&self) -> MutexGuard<'_, RepairMemory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the last plan, for the cluster status. Empty unless this member is the leader.
     pub(crate) fn last_plan(&self) -> RepairPlan {
-        if self.leads() {
-            self.known().plan.clone()
+        if self.is_leader() {
+            self.memory().plan.clone()
         } else {
             RepairPlan::default()
         }
@@ -99,10 +99,10 @@ impl Repairer {
 
     /// Returns the cluster's capacity level as of the last round.
     pub(crate) fn level(&self) -> CapacityLevel {
-        self.known().level.unwrap_or(CapacityLevel::Safe)
+        self.memory().level.unwrap_or(CapacityLevel::Safe)
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         crate::raft::is_leader(&self.raft)
     }
 
@@ -111,17 +111,17 @@ impl Repairer {
         let _frame = Frame::enter("repair");
         loop {
             let begun = Instant::now();
-            let mut goes_on = false;
-            if !self.leads() {
+            let mut is_busy = false;
+            if !self.is_leader() {
                 // Discard the observations of an earlier term, which may be stale by the next one.
-                *self.known() = RepairMemory::default();
+                *self.memory() = RepairMemory::default();
             } else {
                 match self
                     .round(&proposer)
                     .instrument(wmall_traces::task("repair", None, None))
                     .await
                 {
-                    Ok(so) => goes_on = so,
+                    Ok(busy) => is_busy = busy,
                     Err(error) => tracing::info!(
                         name: "failed_to_plan_repairs_retrying",
                         %error,
@@ -130,8 +130,8 @@ impl Repairer {
                 }
             }
 
-            let soon = (begun.elapsed() * BUSY_FACTOR).clamp(BUSY_ROUND, ROUND);
-            tokio::time::sleep(if goes_on { soon } else { ROUND }).await;
+            let soon = (begun.elapsed() * BUSY_FACTOR).clamp(BUSY_ROUND_INTERVAL, ROUND_INTERVAL);
+            tokio::time::sleep(if is_busy { soon } else { ROUND_INTERVAL }).await;
         }
     }
 
@@ -155,12 +155,13 @@ impl Repairer {
                 .as_ref()
                 .map(|h| (h.disks.len() as u64, h.of as u64));
             let moving = halted.is_some() || !plan.is_at_rest() || snapshot.is_anything_arriving();
-            let rested = !moving && counters.moves != PendingMoveEvents::default();
-            let news =
-                rested || counters.level != report.level || counters.halted != halted.is_some();
+            let moves_finished = !moving && counters.moves != PendingMoveEvents::default();
+            let has_changed = moves_finished
+                || counters.level != report.level
+                || counters.halted != halted.is_some();
             let level = report.level;
             let ratio_ppm = report.ratio_ppm;
-            let conditions = news.then_some(Command::RecordConditions {
+            let conditions = has_changed.then_some(Command::RecordConditions {
                 level,
                 ratio_ppm,
                 halted,
@@ -172,13 +173,13 @@ impl Repairer {
         let planned = wmall_tasks::blocking(planning).await;
         let (topology, snapshot, plan, conditions) = planned.map_err(RpcError::internal)?;
 
-        let before = {
-            let mut known = self.known();
-            known.plan = plan.clone();
-            std::mem::replace(&mut known.map, topology.version)
+        let previous_version = {
+            let mut memory = self.memory();
+            memory.plan = plan.clone();
+            std::mem::replace(&mut memory.map_version, topology.version)
         };
 
-        let (down, back) = changes(&topology, &snapshot, |disk| {
+        let (down, back) = disk_state_changes(&topology, &snapshot, |disk| {
             self.is_reported_healthy(&topology, disk)
         });
         if !(down.is_empty() && back.is_empty()) {
@@ -188,7 +189,7 @@ impl Repairer {
                 .await?;
         }
 
-        for disk in self.failed(&topology) {
+        for disk in self.newly_failed_disks(&topology) {
             proposer
                 .propose(None, Command::MarkUnverified(disk))
                 .await?;
@@ -206,7 +207,7 @@ impl Repairer {
         // Move nothing until liveness is known, or after a restore, when the locations of all pieces are
         // uncertain.
         if plan.moves.is_empty() || !settled || self.state.counters().1.deletion_held {
-            return Ok(!plan.waiting.is_empty() && before != topology.version);
+            return Ok(!plan.waiting.is_empty() && previous_version != topology.version);
         }
 
         let moves: Vec<SlotMove> = plan.moves.iter().map(SlotMove::from).collect();
@@ -226,9 +227,9 @@ impl Repairer {
     ///
     /// Records that a disk failed to write may look written after a restart, so the failure must be recorded
     /// while the node can still report it.
-    fn failed(&self, topology: &Topology) -> Vec<DiskId> {
+    fn newly_failed_disks(&self, topology: &Topology) -> Vec<DiskId> {
         let failed = |disk: &&DiskInfo| {
-            let (_, _, beats) = self.liveness.of(&disk.node, Instant::now());
+            let (_, _, beats) = self.liveness.node_state(&disk.node, Instant::now());
             let failed = beats
                 .get(&disk.id)
                 .is_some_and(|b| b.failed && b.incarnation == disk.incarnation);
@@ -309,7 +310,7 @@ impl Repairer {
     }
 
     fn record_level(&self, report: &CapacityReport) {
-        let before = self.known().level.replace(report.level);
+        let before = self.memory().level.replace(report.level);
         if before != Some(report.level) {
             let level = report.level.as_str();
             let ratio_ppm = report.ratio_ppm;
@@ -326,17 +327,17 @@ impl Repairer {
         let Some(info) = topology.disks.get(&disk) else {
             return false;
         };
-        let (state, heard, beats) = self.liveness.of(&info.node, Instant::now());
+        let (state, heard, beats) = self.liveness.node_state(&info.node, Instant::now());
         state == NodeState::Up && heard.is_some() && beats.get(&disk).is_some_and(|b| !b.failed)
     }
 
     /// Captures the current state of disks and placement groups as input for the planner.
     pub(crate) fn snapshot(&self, topology: &Topology, now: Instant) -> Snapshot {
-        let silent = self.liveness.silent(topology, now);
+        let silent = self.liveness.unavailable_disks(topology, now);
         let disks = topology
             .disks
             .values()
-            .filter_map(|disk| Some((disk.id, self.fact(topology, disk, now)?)));
+            .filter_map(|disk| Some((disk.id, self.disk_fact(topology, disk, now)?)));
         let disks: BTreeMap<DiskId, DiskFact> = disks.collect();
         let groups = self.state.group_facts(&silent);
         Snapshot {
@@ -347,16 +348,16 @@ impl Repairer {
         }
     }
 
-    fn fact(&self, topology: &Topology, disk: &DiskInfo, now: Instant) -> Option<DiskFact> {
+    fn disk_fact(&self, topology: &Topology, disk: &DiskInfo, now: Instant) -> Option<DiskFact> {
         let info = topology.nodes.get(&disk.node)?;
-        let (node, heard, beats) = self.liveness.of(&disk.node, now);
+        let (node, heard, beats) = self.liveness.node_state(&disk.node, now);
         let heartbeat = beats.get(&disk.id);
-        let well = heartbeat.is_some_and(|b| !b.failed);
+        let is_healthy = heartbeat.is_some_and(|b| !b.failed);
         let state = match (node, heard) {
-            (NodeState::Up, Some(_)) if well => self.present(disk.id, true, now),
+            (NodeState::Up, Some(_)) if is_healthy => self.observe_disk(disk.id, true, now),
             // An earlier leader already waited out the timeout and recorded the disk as down.
             _ if disk.down_since_ms.is_some() => DiskState::Down,
-            (NodeState::Up, Some(_)) => self.present(disk.id, false, now),
+            (NodeState::Up, Some(_)) => self.observe_disk(disk.id, false, now),
             (NodeState::Up, None) => DiskState::Up,
             (NodeState::Suspect, _) => DiskState::Suspect,
             (NodeState::Down, _) => DiskState::Down,
@@ -364,12 +365,12 @@ impl Repairer {
 
         // A node in maintenance is expected to be unresponsive. Its disks stay suspect, so only data that one
         // more failure would destroy is repaired.
-        let expected = info
+        let in_maintenance = info
             .maintenance_until_ms
             .is_some_and(|until| until > self.clock.now_ms());
         let state = match state {
             _ if disk.quarantined_ms.is_some() => DiskState::Down,
-            DiskState::Down if expected => DiskState::Suspect,
+            DiskState::Down if in_maintenance => DiskState::Suspect,
             state => state,
         };
 
@@ -410,14 +411,14 @@ impl Repairer {
 
     /// Returns the state of a disk on a responsive node. A failed or missing disk gets the same grace period
     /// as an unresponsive node before it counts as down.
-    fn present(&self, disk: DiskId, well: bool, now: Instant) -> DiskState {
-        let mut known = self.known();
-        if well {
-            known.absent_since.remove(&disk);
+    fn observe_disk(&self, disk: DiskId, is_healthy: bool, now: Instant) -> DiskState {
+        let mut memory = self.memory();
+        if is_healthy {
+            memory.absent_since.remove(&disk);
             return DiskState::Up;
         }
 
-        let since = *known.absent_since.entry(disk).or_insert(now);
+        let since = *memory.absent_since.entry(disk).or_insert(now);
         if self
             .liveness
             .is_down_after(now.saturating_duration_since(since))
@@ -438,12 +439,12 @@ fn is_trusted_source(topology: &Topology, disk: DiskId) -> bool {
 
 /// Returns the disks that are down but not yet recorded as down, and the disks that are recorded as down but
 /// healthy again.
-fn changes(
+fn disk_state_changes(
     topology: &Topology,
     snapshot: &Snapshot,
-    well: impl Fn(DiskId) -> bool,
+    is_healthy: impl Fn(DiskId) -> bool,
 ) -> (Vec<DiskId>, Vec<DiskId>) {
-    let noted = |disk: &DiskId| {
+    let is_recorded_down = |disk: &DiskId| {
         topology
             .disks
             .get(disk)
@@ -452,10 +453,11 @@ fn changes(
     let all = || snapshot.disks.iter();
     // A quarantined disk is already recorded as quarantined, so do not also record it as down.
     let down = all().filter(|(disk, fact)| {
-        fact.state == DiskState::Down && !noted(disk) && topology.trusts(**disk)
+        fact.state == DiskState::Down && !is_recorded_down(disk) && topology.trusts(**disk)
     });
-    let back =
-        all().filter(|(disk, fact)| fact.state == DiskState::Up && noted(disk) && well(**disk));
+    let back = all().filter(|(disk, fact)| {
+        fact.state == DiskState::Up && is_recorded_down(disk) && is_healthy(**disk)
+    });
 
     (
         down.map(|(disk, _)| *disk).collect(),

@@ -37,7 +37,7 @@ impl Space {
         let in_rows: HashSet<_> = rows().flat_map(|row| &row.slots).collect();
         let space = |disk: &wmall_proto::topology::DiskInfo| {
             let zone = topology.nodes.get(&disk.node)?.zone.clone();
-            let (_, _, beats) = liveness.of(&disk.node, now);
+            let (_, _, beats) = liveness.node_state(&disk.node, now);
             let heartbeat = beats.get(&disk.id);
             Some(DiskSpace {
                 disk: disk.name.clone(),
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_takes_nodes_away_and_adds_empty_ones() {
+    fn plan_removes_nodes_and_adds_empty_nodes() {
         let map = map();
         let now = Instant::now();
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
@@ -245,12 +245,12 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_counts_by_its_slots_and_by_what_its_file_system_has() {
+    fn disk_capacity_needs_slots_and_file_system_space() {
         let mut map = map();
         let counters = Counters::default();
         let now = Instant::now();
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
-        liveness.leads(true, now);
+        liveness.set_leading(true, now);
         let rooms = |map: &Topology| {
             let space = Space::now(map, &counters, &liveness, now);
             space
@@ -275,7 +275,7 @@ mod tests {
         let rows = vec![PgRow::new(vec![DiskId(1), DiskId(2)])];
         map.pools = BTreeMap::from([(PoolId(1), PoolTable { pool, rows })]);
         for (disk, can_have) in [(1, 300), (2, u64::MAX), (3, 1)] {
-            liveness.hear(heartbeat(disk, can_have), now);
+            liveness.record_heartbeat(heartbeat(disk, can_have), now);
         }
         assert_eq!(rooms(&map), [(300, true), (1000, true), (1, false)]);
         assert_eq!(

@@ -5,7 +5,7 @@
 //! quorum. It does so well before a volume is full, because a member exits if it cannot write its log, and
 //! all members write the same data.
 //!
-//! `refusal` holds the rule. The rest is in-memory state: this member's measurements and each other member's
+//! `rejection_reason` holds the rule. The rest is in-memory state: this member's measurements and each other member's
 //! last report.
 
 use std::collections::HashMap;
@@ -25,18 +25,18 @@ const REPORT_TTL: Duration = Duration::from_secs(30);
 ///
 /// `voters` holds each voter's recent report. A voter without one does not count towards the quorum, however
 /// much space it has.
-fn refusal(voters: &[(String, Option<MemberVolumes>)]) -> Option<String> {
-    let is_low = |said: &MemberVolumes| said.data.is_some_and(|room| room.is_low());
-    let well = voters
+fn rejection_reason(voters: &[(String, Option<MemberVolumes>)]) -> Option<String> {
+    let is_low = |report: &MemberVolumes| report.data.is_some_and(|room| room.is_low());
+    let with_space = voters
         .iter()
         .filter(|(_, said)| said.is_some_and(|said| !is_low(&said)))
         .count();
-    if well * 2 > voters.len() {
+    if with_space * 2 > voters.len() {
         return None;
     }
 
-    let low = voters.iter().filter_map(|(name, said)| {
-        let room = said.filter(is_low)?.data?;
+    let low = voters.iter().filter_map(|(name, report)| {
+        let room = report.filter(is_low)?.data?;
         let free = mebibytes(room.free_bytes);
         let bound = mebibytes(room.bound_bytes);
         Some(format!(
@@ -51,7 +51,7 @@ fn refusal(voters: &[(String, Option<MemberVolumes>)]) -> Option<String> {
 pub struct Volumes {
     name: NodeName,
     own: Mutex<MemberVolumes>,
-    heard: Mutex<HashMap<String, (MemberVolumes, Instant)>>,
+    reports: Mutex<HashMap<String, (MemberVolumes, Instant)>>,
     raft: OnceLock<Raft>,
 }
 
@@ -61,7 +61,7 @@ impl Volumes {
         Arc::new(Self {
             name,
             own: Mutex::default(),
-            heard: Mutex::default(),
+            reports: Mutex::default(),
             raft: OnceLock::new(),
         })
     }
@@ -71,8 +71,8 @@ impl Volumes {
         let _ = self.raft.set(raft);
     }
 
-    fn heard(&self) -> MutexGuard<'_, HashMap<String, (MemberVolumes, Instant)>> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    fn reports(&self) -> MutexGuard<'_, HashMap<String, (MemberVolumes, Instant)>> {
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn own_mut(&self) -> MutexGuard<'_, MemberVolumes> {
@@ -80,7 +80,7 @@ impl Volumes {
     }
 
     /// Updates this member's own measurements.
-    pub(crate) fn measure(&self, change: impl FnOnce(&mut MemberVolumes)) {
+    pub(crate) fn update_own(&self, change: impl FnOnce(&mut MemberVolumes)) {
         change(&mut self.own_mut());
     }
 
@@ -90,8 +90,8 @@ impl Volumes {
     }
 
     /// Records the free space that another member reported.
-    pub(crate) fn hear(&self, name: &str, volumes: MemberVolumes) {
-        self.heard()
+    pub(crate) fn record_report(&self, name: &str, volumes: MemberVolumes) {
+        self.reports()
             .insert(name.to_string(), (volumes, Instant::now()));
     }
 
@@ -113,31 +113,31 @@ impl Volumes {
 
         let now = Instant::now();
         let own = self.own();
-        let mut heard = self.heard();
-        heard.retain(|name, (_, at)| {
+        let mut reports = self.reports();
+        reports.retain(|name, (_, at)| {
             names.contains(name) && now.saturating_duration_since(*at) < REPORT_TTL
         });
 
-        let said = |name: &String| match name == self.name.as_str() {
+        let report_of = |name: &String| match name == self.name.as_str() {
             true => Some(own),
-            false => heard.get(name).map(|(volumes, _)| *volumes),
+            false => reports.get(name).map(|(volumes, _)| *volumes),
         };
         names
             .iter()
-            .map(|name| (name.clone(), said(name)))
+            .map(|name| (name.clone(), report_of(name)))
             .collect()
     }
 
     /// Returns why commands that grow the metadata are being rejected. Returns `None` if they are allowed or
     /// this member is not the leader.
-    pub(crate) fn full(&self) -> Option<String> {
+    pub(crate) fn full_reason(&self) -> Option<String> {
         self.raft.get().filter(|raft| is_leader(raft))?;
-        refusal(&self.voters())
+        rejection_reason(&self.voters())
     }
 
     /// Fails with `ClusterFull` if commands that grow the metadata are being rejected.
     pub(crate) fn check(&self) -> Result<(), RpcError> {
-        self.full().map_or(Ok(()), |reason| {
+        self.full_reason().map_or(Ok(()), |reason| {
             Err(RpcError::new(ErrorCode::ClusterFull, reason)
                 .hint("delete some data, or free up space on that volume; see `wmall health`"))
         })
@@ -146,11 +146,11 @@ impl Volumes {
     /// Returns all known volumes of the voters, for the cluster status.
     pub(crate) fn all(&self) -> Vec<VolumeStatus> {
         let mut all = Vec::new();
-        for (member, said) in self.voters() {
-            let said = said.unwrap_or_default();
+        for (member, report) in self.voters() {
+            let report = report.unwrap_or_default();
             for (holds, room) in [
-                (VolumeUse::Metadata, said.data),
-                (VolumeUse::Backup, said.backup),
+                (VolumeUse::Metadata, report.data),
+                (VolumeUse::Backup, report.backup),
             ] {
                 all.extend(room.map(|room| VolumeStatus {
                     member: member.clone(),
@@ -169,10 +169,10 @@ mod tests {
 
     use super::*;
 
-    /// Runs `refusal` for members with the given free MiB, of which 256 are required. `None` is a member
+    /// Runs `rejection_reason` for members with the given free MiB, of which 256 are required. `None` is a member
     /// without a report.
     fn verdict(free: &[Option<u64>]) -> Option<String> {
-        let said = |mib: u64| MemberVolumes {
+        let report = |mib: u64| MemberVolumes {
             data: Some(VolumeRoom {
                 free_bytes: mib << 20,
                 bound_bytes: 256 << 20,
@@ -182,8 +182,9 @@ mod tests {
                 bound_bytes: 1,
             }),
         };
-        let voter = |(i, free): (usize, &Option<u64>)| (format!("meta-{}", i + 1), free.map(said));
-        refusal(&free.iter().enumerate().map(voter).collect::<Vec<_>>())
+        let voter =
+            |(i, free): (usize, &Option<u64>)| (format!("meta-{}", i + 1), free.map(report));
+        rejection_reason(&free.iter().enumerate().map(voter).collect::<Vec<_>>())
     }
 
     #[test]
@@ -219,9 +220,9 @@ mod tests {
     }
 
     #[test]
-    fn a_volume_that_can_t_be_measured_stops_nobody() {
+    fn unmeasured_volume_does_not_stop_writes() {
         assert_eq!(
-            refusal(&[("meta-1".into(), Some(MemberVolumes::default()))]),
+            rejection_reason(&[("meta-1".into(), Some(MemberVolumes::default()))]),
             None
         );
     }

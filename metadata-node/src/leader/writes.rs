@@ -11,8 +11,8 @@ use wmall_proto::{DiskId, PgRow};
 
 /// Returns the pools with placement groups in which a put cannot collect enough receipts for a
 /// quorum commit (`proto/src/durability.rs`), if only the given disks accept writes.
-pub(crate) fn refusing_pools(topology: &Topology, takes: &HashSet<DiskId>) -> Vec<RefusingPool> {
-    let takes_writes = |disk: &DiskId| takes.contains(disk);
+pub(crate) fn refusing_pools(topology: &Topology, writable: &HashSet<DiskId>) -> Vec<RefusingPool> {
+    let takes_writes = |disk: &DiskId| writable.contains(disk);
     let of_pool = |table: &PoolTable| {
         let rule = (table.pool.scheme, Ack::Quorum);
         let refuses = |row: &&PgRow| {
@@ -37,8 +37,8 @@ pub(crate) fn refusing_pools(topology: &Topology, takes: &HashSet<DiskId>) -> Ve
 }
 
 /// Returns the number of placement groups that [`refusing_pools`] finds, over all pools.
-pub(crate) fn refusing_groups(topology: &Topology, takes: &HashSet<DiskId>) -> u64 {
-    refusing_pools(topology, takes)
+pub(crate) fn refusing_groups(topology: &Topology, writable: &HashSet<DiskId>) -> u64 {
+    refusing_pools(topology, writable)
         .iter()
         .map(|pool| pool.refusing)
         .sum()
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_reject_writes_when_a_commit_would_lack_a_quorum() {
+    fn groups_without_a_quorum_reject_writes() {
         // Disks 1 and 2 are in one zone, 3 and 4 in another.
         let copies = topology("3x", &[&[1, 3, 5], &[2, 4, 6], &[1, 2, 3], &[3, 5, 6]]);
         assert_eq!(refusing(&copies, &[]), 0);

@@ -20,7 +20,7 @@ pub(crate) struct InsightMetrics {
     jobs: GaugeVec,
 }
 
-fn put(gauges: &GaugeVec, labels: &[&str], value: f64) {
+fn set_gauge(gauges: &GaugeVec, labels: &[&str], value: f64) {
     gauges.with_label_values(labels).set(value);
 }
 
@@ -75,30 +75,30 @@ impl InsightMetrics {
         })
     }
 
-    fn show_size(&self, [part, name]: [&str; 2], used_bytes: u64, growth_per_day: Option<i64>) {
-        put(&self.bytes, &[part, name, "used"], used_bytes as f64);
-        put(
+    fn update_size(&self, [part, name]: [&str; 2], used_bytes: u64, growth_per_day: Option<i64>) {
+        set_gauge(&self.bytes, &[part, name, "used"], used_bytes as f64);
+        set_gauge(
             &self.growth,
             &[part, name],
             growth_per_day.map_or(f64::NAN, |bytes| bytes as f64),
         );
     }
 
-    fn show_fill(&self, labels @ [part, name]: [&str; 2], fill: &Fill, now_ms: u64) {
-        self.show_size(labels, fill.used_bytes, fill.growth_per_day);
-        put(
+    fn update_fill(&self, labels @ [part, name]: [&str; 2], fill: &Fill, now_ms: u64) {
+        self.update_size(labels, fill.used_bytes, fill.growth_per_day);
+        set_gauge(
             &self.bytes,
             &[part, name, "writable"],
             fill.writable_bytes as f64,
         );
-        put(
+        set_gauge(
             &self.alarm,
             &labels,
             seconds(fill.alarm_ms.map(|at_ms| at_ms.saturating_sub(now_ms))),
         );
 
         let has_nodes = fill.ratio_ppm < wmall_proto::capacity::CapacityReport::NO_ROOM_PPM;
-        put(
+        set_gauge(
             &self.ratio,
             &labels,
             if has_nodes {
@@ -109,7 +109,7 @@ impl InsightMetrics {
         );
     }
 
-    fn show_usage(
+    fn update_usage(
         &self,
         Usage {
             parts,
@@ -119,10 +119,10 @@ impl InsightMetrics {
         now_ms: u64,
     ) {
         for pool in &parts.pools {
-            self.show_fill(["pool", pool.name.as_str()], &pool.fill, now_ms);
+            self.update_fill(["pool", pool.name.as_str()], &pool.fill, now_ms);
         }
         for disk in &parts.disks {
-            self.show_fill(
+            self.update_fill(
                 ["disk", &format!("{}/{}", disk.node, disk.name)],
                 &disk.fill,
                 now_ms,
@@ -135,8 +135,8 @@ impl InsightMetrics {
             .and_then(|purchase| purchase.zones.as_ref());
         for zone in &parts.zones {
             let name = zone.name.as_str();
-            self.show_fill(["zone", name], &zone.fill, now_ms);
-            put(
+            self.update_fill(["zone", name], &zone.fill, now_ms);
+            set_gauge(
                 &self.to_add,
                 &[name],
                 to_add.map_or(f64::INFINITY, |zones| {
@@ -146,7 +146,7 @@ impl InsightMetrics {
         }
 
         for account in accounts {
-            put(
+            set_gauge(
                 &self.accounts,
                 &[account.kind.as_str()],
                 account.bytes as f64,
@@ -155,16 +155,16 @@ impl InsightMetrics {
 
         for bucket in buckets {
             let name = bucket.name.as_str();
-            self.show_size(["bucket", name], bucket.used_bytes, bucket.growth_per_day);
-            put(&self.objects, &[name, "current"], bucket.objects as f64);
-            put(&self.objects, &[name, "endangered"], 0.0);
+            self.update_size(["bucket", name], bucket.used_bytes, bucket.growth_per_day);
+            set_gauge(&self.objects, &[name, "current"], bucket.objects as f64);
+            set_gauge(&self.objects, &[name, "endangered"], 0.0);
             if let Some(quota) = bucket.rules.max_bytes {
-                put(&self.bytes, &["bucket", name, "quota"], quota as f64);
+                set_gauge(&self.bytes, &["bucket", name, "quota"], quota as f64);
             }
         }
     }
 
-    fn show_work(&self, survey: &Survey) {
+    fn update_work(&self, survey: &Survey) {
         let times = match Recovery::of(survey) {
             Recovery::Complete => [Some(0); 2],
             Recovery::Waiting { starts_in_ms } => [Some(starts_in_ms), None],
@@ -172,12 +172,12 @@ impl InsightMetrics {
             Recovery::Blocked => [None; 2],
         };
         for (until, ms) in ["start", "full"].into_iter().zip(times) {
-            put(&self.recovery, &[until], seconds(ms));
+            set_gauge(&self.recovery, &[until], seconds(ms));
         }
 
         for one in &survey.work.endangered {
             let name = one.bucket.as_ref().map_or("", |name| name.as_str());
-            put(&self.objects, &[name, "endangered"], one.objects as f64);
+            set_gauge(&self.objects, &[name, "endangered"], one.objects as f64);
         }
 
         let jobs = JobProgress::all(survey);
@@ -188,7 +188,7 @@ impl InsightMetrics {
                 .iter()
                 .filter(|job| job.view.job.kind == kind)
                 .map(|job| job.view.permille());
-            put(
+            set_gauge(
                 &self.jobs,
                 &[kind.as_str()],
                 progress.min().unwrap_or(1000) as f64 / 1e3,
@@ -196,7 +196,7 @@ impl InsightMetrics {
         }
     }
 
-    pub(crate) fn show(&self, survey: &Survey, usage: &Usage) {
+    pub(crate) fn update(&self, survey: &Survey, usage: &Usage) {
         for gauges in [
             &self.bytes,
             &self.ratio,
@@ -209,7 +209,7 @@ impl InsightMetrics {
             gauges.reset();
         }
 
-        self.show_usage(usage, survey.status.now_ms);
-        self.show_work(survey);
+        self.update_usage(usage, survey.status.now_ms);
+        self.update_work(survey);
     }
 }

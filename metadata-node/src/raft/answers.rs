@@ -11,11 +11,11 @@ use wmall_proto::rpc::MemberReport;
 
 /// The last response of each member, by name. Bounded by the number of members.
 #[derive(Default)]
-pub(crate) struct Answers(Mutex<BTreeMap<String, (Instant, MemberReport)>>);
+pub(crate) struct MemberResponses(Mutex<BTreeMap<String, (Instant, MemberReport)>>);
 
-impl Answers {
+impl MemberResponses {
     /// Records a member's response.
-    pub(super) fn hear(&self, member: &str, report: MemberReport, now: Instant) {
+    pub(super) fn record(&self, member: &str, report: MemberReport, now: Instant) {
         let mut answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match answers.get_mut(member) {
             Some(known) => *known = (now, report),
@@ -31,22 +31,25 @@ impl Answers {
             .retain(|name, _| is_member(name));
     }
 
-    /// Returns how long a member has been unresponsive, and its last report. `led` is how long this member
+    /// Returns how long a member has been unresponsive, and its last report. `leader_for` is how long this member
     /// has been the leader, and caps the result.
-    pub(crate) fn of(
+    pub(crate) fn silence_and_report(
         &self,
         member: &str,
-        led: Duration,
+        leader_for: Duration,
         now: Instant,
     ) -> (Duration, Option<MemberReport>) {
         let answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Some((at, report)) = answers.get(member) else {
-            return (led, None);
+            return (leader_for, None);
         };
 
         let silent = now.saturating_duration_since(*at);
         // Ignore a report from before this leadership began, since it may be stale.
-        (led.min(silent), (silent <= led).then(|| report.clone()))
+        (
+            leader_for.min(silent),
+            (silent <= leader_for).then(|| report.clone()),
+        )
     }
 }
 
@@ -58,12 +61,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_counts_from_the_last_answer_and_from_the_election_at_most() {
-        let answers = Answers::default();
+    fn silence_counts_from_last_response_or_election() {
+        let answers = MemberResponses::default();
         let start = Instant::now();
         let s = Duration::from_secs;
         assert_eq!(
-            answers.of("m", s(3), start),
+            answers.silence_and_report("m", s(3), start),
             (s(3), None),
             "it never answered this leader"
         );
@@ -81,24 +84,24 @@ mod tests {
             damaged: None,
         };
 
-        answers.hear("m", report(Some(backup.clone())), start);
+        answers.record("m", report(Some(backup.clone())), start);
         assert_eq!(
-            answers.of("m", s(900), start + s(7)),
+            answers.silence_and_report("m", s(900), start + s(7)),
             (s(7), Some(report(Some(backup))))
         );
         assert_eq!(
-            answers.of("m", s(2), start + s(7)),
+            answers.silence_and_report("m", s(2), start + s(7)),
             (s(2), None),
             "a new leader has not waited longer"
         );
 
-        answers.hear("m", report(None), start + s(8));
+        answers.record("m", report(None), start + s(8));
         assert_eq!(
-            answers.of("m", s(900), start + s(8)),
+            answers.silence_and_report("m", s(900), start + s(8)),
             (s(0), Some(report(None)))
         );
 
         answers.retain(|name| name != "m");
-        assert_eq!(answers.of("m", s(4), start), (s(4), None));
+        assert_eq!(answers.silence_and_report("m", s(4), start), (s(4), None));
     }
 }

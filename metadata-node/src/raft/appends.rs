@@ -13,32 +13,32 @@ use openraft::{LogId, Vote};
 use tokio_util::task::AbortOnDropHandle;
 use wmall_proto::RpcError;
 
-use super::remote::{Appended, Remote, lost};
+use super::remote::{AppendResult, RemoteMember, to_call_error};
 use crate::types::TypeConfig;
 
 /// How long an append may make no progress.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// How long after an acknowledgement a follower is reported as following.
-const FOLLOWS_FOR: Duration = Duration::from_secs(3);
+const ACK_VALID_FOR: Duration = Duration::from_secs(3);
 /// Minimum interval between heartbeats with the same commit index to a follower at another site.
-const DISTANT_HEARTBEAT: Duration = Duration::from_millis(700);
+const DISTANT_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(700);
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
 /// An append that is running in its own task.
-struct InFlight {
+struct InFlightAppend {
     /// The request's vote and previous log id, by which a retry is recognised.
     start: (Vote<u64>, Option<LogId<u64>>),
     /// The last entry that the follower holds if the append succeeds.
     last: Option<LogId<u64>>,
-    task: AbortOnDropHandle<Appended>,
+    task: AbortOnDropHandle<AppendResult>,
 }
 
 /// Sends a leader's appends to one follower.
-pub(super) struct Appends {
-    remote: Remote,
+pub(super) struct AppendSender {
+    remote: RemoteMember,
     /// One append with entries, and one without.
-    in_flight: [Option<InFlight>; 2],
+    in_flight: [Option<InFlightAppend>; 2],
     /// The last entry that the follower has confirmed.
     matched: Option<LogId<u64>>,
     /// The time and the commit index of the last heartbeat to another site.
@@ -47,8 +47,8 @@ pub(super) struct Appends {
     acknowledged: Arc<Mutex<Option<Instant>>>,
 }
 
-impl Appends {
-    pub(super) fn new(remote: Remote) -> Self {
+impl AppendSender {
+    pub(super) fn new(remote: RemoteMember) -> Self {
         Self {
             remote,
             in_flight: Default::default(),
@@ -58,7 +58,7 @@ impl Appends {
         }
     }
 
-    fn spawn(&self, request: Request) -> tokio::task::JoinHandle<Appended> {
+    fn spawn(&self, request: Request) -> tokio::task::JoinHandle<AppendResult> {
         let appending = self.remote.clone().append(request, TIMEOUT);
         let acknowledged = self.acknowledged.clone();
         wmall_tasks::spawn(async move {
@@ -73,21 +73,21 @@ impl Appends {
     ///
     /// If so, it is safe to repeat that confirmation to openraft: doing so cannot commit an entry,
     /// and reads confirm leadership separately (`read_index.rs`).
-    fn follows_at(&self, previous: Option<LogId<u64>>) -> bool {
+    fn has_recently_confirmed(&self, previous: Option<LogId<u64>>) -> bool {
         let acknowledged = *self
             .acknowledged
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         previous.is_some()
             && previous == self.matched
-            && acknowledged.is_some_and(|at| at.elapsed() < FOLLOWS_FOR)
+            && acknowledged.is_some_and(|at| at.elapsed() < ACK_VALID_FOR)
     }
 
     /// Sends an append, or resumes waiting for the same append if it is in flight. Cancel-safe.
     ///
-    /// If a responsive follower has not confirmed the entries within `patience`, reports its
+    /// If a responsive follower has not confirmed the entries within `soft_timeout`, reports its
     /// previous position.
-    pub(super) async fn send(&mut self, request: Request, patience: Duration) -> Appended {
+    pub(super) async fn send(&mut self, request: Request, soft_timeout: Duration) -> AppendResult {
         let heartbeat = Request {
             entries: Vec::new(),
             ..request
@@ -97,17 +97,17 @@ impl Appends {
 
         // Do not wait for a heartbeat to another site: that would delay the next entries by a round
         // trip.
-        if is_empty && self.follows_at(previous) && self.remote.is_distant() {
+        if is_empty && self.has_recently_confirmed(previous) && self.remote.is_distant() {
             // A read's confirmation serves as a heartbeat too.
-            let (silence, _) = self.remote.peers.answers().of(
+            let (silence, _) = self.remote.peers.answers().silence_and_report(
                 &self.remote.member.name,
-                FOLLOWS_FOR,
+                ACK_VALID_FOR,
                 Instant::now(),
             );
-            let interval = if silence < DISTANT_HEARTBEAT {
-                2 * DISTANT_HEARTBEAT
+            let interval = if silence < DISTANT_HEARTBEAT_INTERVAL {
+                2 * DISTANT_HEARTBEAT_INTERVAL
             } else {
-                DISTANT_HEARTBEAT
+                DISTANT_HEARTBEAT_INTERVAL
             };
 
             let is_repeated = |(at, commit): (Instant, _)| {
@@ -135,16 +135,16 @@ impl Appends {
                 self.spawn(heartbeat);
                 sent
             }
-            None => InFlight {
+            None => InFlightAppend {
                 start,
                 last,
                 task: AbortOnDropHandle::new(self.spawn(request)),
             },
         };
 
-        let is_following = self.follows_at(previous) && !is_empty;
+        let is_following = self.has_recently_confirmed(previous) && !is_empty;
         let sent = self.in_flight[slot].insert(sent);
-        let joined = match tokio::time::timeout(patience, &mut sent.task).await {
+        let joined = match tokio::time::timeout(soft_timeout, &mut sent.task).await {
             Ok(joined) => joined,
             // Return before openraft's own timeout, which it would log as an error.
             Err(_) if is_following => return Ok(PartialSuccess(previous)),
@@ -153,7 +153,7 @@ impl Appends {
 
         let confirmed = sent.last;
         self.in_flight[slot] = None;
-        match joined.map_err(|error| lost(RpcError::internal(error)))?? {
+        match joined.map_err(|error| to_call_error(RpcError::internal(error)))?? {
             Success => {
                 self.matched = confirmed;
                 Ok(if confirmed == last {

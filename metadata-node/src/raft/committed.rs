@@ -13,23 +13,23 @@ use openraft::LogId;
 
 use super::wire::{decode_log_id, encode_log_id};
 
-const NAME: &str = "committed";
+const FILE_NAME: &str = "committed";
 /// Size of the file: a log id followed by its checksum.
-const BYTES: usize = 28;
+const FILE_BYTES: usize = 28;
 
 /// The commit position file, next to the log's segments. If the file could not be opened, writes do nothing.
-pub(super) struct CommittedMark(Option<File>);
+pub(super) struct CommitPositionFile(Option<File>);
 
-impl CommittedMark {
-    /// Opens or creates the file in `folder`.
-    pub(super) fn open(folder: &Path) -> Self {
+impl CommitPositionFile {
+    /// Opens or creates the file in `directory`.
+    pub(super) fn open(directory: &Path) -> Self {
         let mut options = File::options();
         let file = options
             .read(true)
             .write(true)
             .create(true)
             .truncate(false)
-            .open(folder.join(NAME));
+            .open(directory.join(FILE_NAME));
         Self(
             file.inspect_err(|error| {
                 tracing::warn!(
@@ -54,7 +54,7 @@ impl CommittedMark {
 
     /// Returns the last recorded position, or `None` if it is missing or corrupt.
     pub(super) fn read(&self) -> Option<LogId<u64>> {
-        let mut bytes = [0; BYTES];
+        let mut bytes = [0; FILE_BYTES];
         self.0.as_ref()?.read_exact_at(&mut bytes, 0).ok()?;
         let (id, checksum) = bytes.split_first_chunk()?;
         (wmall_journal::checksum(id).to_le_bytes() == *checksum).then(|| decode_log_id(id))

@@ -4,7 +4,7 @@ use crate::types::{Member, Raft};
 
 /// Milliseconds without a quorum acknowledgement after which a leader counts as partitioned. By then the
 /// followers can have elected a new leader.
-const CUT_OFF_MS: u64 = 5_000;
+const PARTITIONED_AFTER_MS: u64 = 5_000;
 
 /// Returns whether this member believes that it is the leader.
 pub(crate) fn is_leader(raft: &Raft) -> bool {
@@ -19,7 +19,7 @@ pub(crate) fn is_leader(raft: &Raft) -> bool {
 /// cannot speak for the cluster.
 pub(crate) fn leads_majority(raft: &Raft) -> bool {
     let since = raft.metrics().borrow().millis_since_quorum_ack;
-    is_leader(raft) && since.is_some_and(|since| since < CUT_OFF_MS)
+    is_leader(raft) && since.is_some_and(|since| since < PARTITIONED_AFTER_MS)
 }
 
 /// Returns the current leader, as far as this member knows.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use wmall_proto::{ErrorCode, RpcError};
 
 use super::leadership::matched_index;
-use super::transfers::reporting_advance;
+use super::transfers::with_progress_reports;
 use crate::types::Raft;
 
 /// Maximum lag, in entries, at which a learner becomes a voter. After that, commits may have to
@@ -17,9 +17,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A learner's smallest lag so far, and when it was reached.
 #[derive(Default)]
-struct Closest(Option<(u64, Instant)>);
+struct SmallestLag(Option<(u64, Instant)>);
 
-impl Closest {
+impl SmallestLag {
     /// Records `lag` and returns whether it allows promotion. Fails if the lag has stopped
     /// shrinking.
     fn is_caught_up(&mut self, lag: u64, now: Instant) -> Result<bool, RpcError> {
@@ -44,21 +44,21 @@ impl Closest {
 pub(crate) async fn wait_for_learner(raft: &Raft, id: u64) -> Result<(), RpcError> {
     let metrics = raft.metrics();
     let waiting = async {
-        let mut closest = Closest::default();
+        let mut closest = SmallestLag::default();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
 
-            let now = metrics.borrow();
-            let is_learner = now
+            let current = metrics.borrow();
+            let is_learner = current
                 .membership_config
                 .membership()
                 .learner_ids()
                 .any(|learner| learner == id);
-            if !is_learner || now.replication.is_none() {
+            if !is_learner || current.replication.is_none() {
                 return Ok(());
             }
 
-            if let Some((last, matched)) = now.last_log_index.zip(matched_index(&now, id))
+            if let Some((last, matched)) = current.last_log_index.zip(matched_index(&current, id))
                 && closest.is_caught_up(last.saturating_sub(matched), Instant::now())?
             {
                 return Ok(());
@@ -66,7 +66,7 @@ pub(crate) async fn wait_for_learner(raft: &Raft, id: u64) -> Result<(), RpcErro
         }
     };
 
-    reporting_advance(waiting, || {
+    with_progress_reports(waiting, || {
         matched_index(&metrics.borrow(), id).unwrap_or(0)
     })
     .await
@@ -77,10 +77,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wait_lasts_only_while_the_learner_gets_closer() {
+    fn wait_fails_when_lag_stops_shrinking() {
         let started = Instant::now();
         let run = |lags: [u64; 4]| {
-            let mut closest = Closest::default();
+            let mut closest = SmallestLag::default();
             Vec::from_iter(lags.into_iter().zip(0..).map(|(lag, step)| {
                 closest
                     .is_caught_up(lag, started + MAX_WITHOUT_GAIN * step)

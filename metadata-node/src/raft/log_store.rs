@@ -31,8 +31,8 @@ use wmall_journal::{
 };
 use wmall_runtime::TimedDisk;
 
-use super::committed::CommittedMark;
-use super::size_policy::{Amount, Positions, Wanted};
+use super::committed::CommitPositionFile;
+use super::size_policy::{LogMaintenance, LogPositions, LogSize};
 use super::wire::{
     BLANK, Entry, MEMBERSHIP, NORMAL, decode_log_id, decode_payload, encode_log_id, encode_payload,
 };
@@ -70,7 +70,7 @@ pub enum LogStoreError {
 }
 
 /// Index record of one log entry: its position in the journal and its cached payload.
-struct Located {
+struct IndexedEntry {
     log_id: LogId<u64>,
     kind: u8,
     /// Position in the journal. `None` while the entry is being written.
@@ -82,8 +82,8 @@ struct Located {
 
 /// The in-memory index of the log, rebuilt from the journal at each start.
 #[derive(Default)]
-struct Index {
-    entries: BTreeMap<u64, Located>,
+struct LogIndex {
+    entries: BTreeMap<u64, IndexedEntry>,
     cached_bytes: usize,
     /// Entries below this index have been evicted from the cache.
     evicted_below: u64,
@@ -96,16 +96,16 @@ struct Index {
 pub struct LogStore {
     id: u64,
     journal: Arc<Journal>,
-    index: Arc<Mutex<Index>>,
+    index: Arc<Mutex<LogIndex>>,
     /// Terminates the process after a failed write or sync. Tests substitute a no-op.
     stop: fn(),
     /// Index of the newest durable snapshot. If `None`, purges do not wait for a snapshot.
     published: Option<watch::Receiver<Option<u64>>>,
     /// The commit position file. `None` in tests on a simulated disk.
-    committed: Option<Arc<CommittedMark>>,
+    committed: Option<Arc<CommitPositionFile>>,
 }
 
-impl Index {
+impl LogIndex {
     fn last(&self) -> Option<u64> {
         let purged = self.purged.map(|id| id.index);
         self.entries
@@ -127,7 +127,7 @@ impl Index {
 
                 let place = Some(found.position);
                 let length = found.payload_length;
-                let located = Located {
+                let located = IndexedEntry {
                     log_id,
                     kind: found.kind,
                     place,
@@ -177,8 +177,8 @@ impl Index {
     }
 
     fn drop_from(&mut self, at: u64) {
-        let gone = self.entries.split_off(&at);
-        self.cached_bytes -= gone
+        let removed = self.entries.split_off(&at);
+        self.cached_bytes -= removed
             .values()
             .filter_map(|l| l.cached.as_ref())
             .map(Bytes::len)
@@ -188,8 +188,8 @@ impl Index {
 
     fn drop_up_to(&mut self, at: u64) {
         let kept = self.entries.split_off(&(at + 1));
-        let gone = std::mem::replace(&mut self.entries, kept);
-        self.cached_bytes -= gone
+        let removed = std::mem::replace(&mut self.entries, kept);
+        self.cached_bytes -= removed
             .values()
             .filter_map(|l| l.cached.as_ref())
             .map(Bytes::len)
@@ -198,26 +198,28 @@ impl Index {
 }
 
 impl LogStore {
-    /// Opens the log of member `id` in `folder`.
+    /// Opens the log of member `id` in `directory`.
     pub fn open(
-        folder: &Path,
+        directory: &Path,
         identity: [u8; 16],
         id: u64,
         name: &str,
     ) -> Result<Self, LogStoreError> {
-        let disk = Arc::new(TimedDisk::new(RealDisk::open(folder)?, "raft-log"));
+        let disk = Arc::new(TimedDisk::new(RealDisk::open(directory)?, "raft-log"));
         let nonce = |_| wmall_runtime::random::bytes();
-        let log = Self::open_on(disk, (identity, nonce), (id, name), SEGMENT_BYTES, abort)?;
+        let log = Self::open_on(disk, identity, nonce, id, name, SEGMENT_BYTES, abort)?;
         Ok(Self {
-            committed: Some(Arc::new(CommittedMark::open(folder))),
+            committed: Some(Arc::new(CommitPositionFile::open(directory))),
             ..log
         })
     }
 
     fn open_on(
         disk: Arc<dyn Disk>,
-        (identity, nonce): ([u8; 16], Nonces),
-        (id, name): (u64, &str),
+        identity: [u8; 16],
+        nonce: Nonces,
+        id: u64,
+        name: &str,
         segment_bytes: u64,
         stop: fn(),
     ) -> Result<Self, LogStoreError> {
@@ -232,7 +234,7 @@ impl LogStore {
             name: format!("raft-log-{name}"),
         };
 
-        let mut index = Index::default();
+        let mut index = LogIndex::default();
         let reader = disk.clone();
         let journal = Journal::open(disk, options, |found| {
             // Votes are the only records whose payload is needed during replay.
@@ -254,7 +256,7 @@ impl LogStore {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Index> {
+    fn lock(&self) -> MutexGuard<'_, LogIndex> {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -271,14 +273,14 @@ impl LogStore {
     }
 
     /// Decides from the entries' sizes whether to take a snapshot and how far to purge; see
-    /// [`super::size_policy::wanted`].
-    pub(super) fn wanted(&self, at: Positions, interval: Amount) -> Wanted {
+    /// [`super::size_policy::maintenance_due`].
+    pub(super) fn maintenance_due(&self, at: LogPositions, interval: LogSize) -> LogMaintenance {
         let index = self.lock();
         let entries = index
             .entries
             .iter()
             .map(|(&at, located)| (at, u64::from(located.length)));
-        super::size_policy::wanted(entries, at, interval)
+        super::size_policy::maintenance_due(entries, at, interval)
     }
 
     /// Returns the last saved vote.
@@ -319,7 +321,7 @@ impl LogStore {
         }
     }
 
-    fn read_entry(&self, located: &Located) -> io::Result<Entry> {
+    fn read_entry(&self, located: &IndexedEntry) -> io::Result<Entry> {
         let bytes = match (&located.cached, located.place) {
             (Some(bytes), _) => bytes.clone(),
             (None, Some(place)) => {
@@ -373,7 +375,7 @@ fn abort() {
 /// this log.
 #[derive(Debug, thiserror::Error)]
 #[error("entry {next} of the Raft log does not follow entry {last}")]
-struct Gap {
+struct LogGap {
     last: u64,
     next: u64,
 }
@@ -381,7 +383,7 @@ struct Gap {
 /// No durable snapshot covers the entries to be purged.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot purge the Raft log up to entry {0}: no durable snapshot covers it")]
-struct Uncovered(u64);
+struct UncoveredPurge(u64);
 
 fn write_error(error: &(impl std::error::Error + 'static)) -> StorageError<u64> {
     StorageIOError::new(ErrorSubject::Logs, ErrorVerb::Write, AnyError::new(error)).into()
@@ -477,9 +479,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId<u64>>, StorageError<u64>> {
-        let noted = self.committed.as_ref().and_then(|mark| mark.read());
+        let saved = self.committed.as_ref().and_then(|mark| mark.read());
         let index = self.lock();
-        Ok(noted.filter(|id| {
+        Ok(saved.filter(|id| {
             index
                 .entries
                 .get(&id.index)
@@ -497,7 +499,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let mut records = Vec::new();
-        let mut indices = Vec::new();
+        let mut log_ids = Vec::new();
         {
             let mut index = self.lock();
             for entry in entries {
@@ -507,7 +509,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 // appends out of order.
                 let gap = |last: &u64| self.published.is_some() && log_id.index != last + 1;
                 if let Some(last) = index.last().filter(gap) {
-                    return Err(write_error(&Gap {
+                    return Err(write_error(&LogGap {
                         last,
                         next: log_id.index,
                     }));
@@ -516,7 +518,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 let meta = encode_log_id(&log_id).to_vec();
                 let length = payload.len() as u32;
                 index.cached_bytes += payload.len();
-                let located = Located {
+                let located = IndexedEntry {
                     log_id,
                     kind,
                     place: None,
@@ -525,7 +527,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 };
                 index.entries.insert(log_id.index, located);
 
-                indices.push(log_id);
+                log_ids.push(log_id);
                 records.push(Record {
                     kind,
                     meta,
@@ -540,7 +542,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.journal.append(records, move |outcome| match outcome {
             Ok(positions) => {
                 let mut index = shared.lock().unwrap_or_else(PoisonError::into_inner);
-                for (log_id, position) in indices.into_iter().zip(positions) {
+                for (log_id, position) in log_ids.into_iter().zip(positions) {
                     // The entry may have been truncated, or even replaced, in the meantime.
                     if let Some(located) = index.entries.get_mut(&log_id.index)
                         && located.log_id == log_id
@@ -582,7 +584,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             covered
                 .ok()
                 .and_then(|reached| *reached)
-                .ok_or_else(|| write_error(&Uncovered(log_id.index)))?;
+                .ok_or_else(|| write_error(&UncoveredPurge(log_id.index)))?;
         }
 
         let meta = encode_log_id(&log_id).to_vec();

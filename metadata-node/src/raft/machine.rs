@@ -16,7 +16,7 @@ use wmall_state::State;
 
 use super::position::{members_to_raft, members_to_state, to_raft, to_state};
 use super::snapshot::SnapshotFolder;
-use super::transfers::ticking;
+use super::transfers::with_ticks;
 use super::wire::Entry;
 use crate::types::{Member, TypeConfig};
 
@@ -57,7 +57,7 @@ impl Machine {
     }
 }
 
-fn failed(verb: ErrorVerb, error: &(impl std::error::Error + 'static)) -> StorageError<u64> {
+fn storage_error(verb: ErrorVerb, error: &(impl std::error::Error + 'static)) -> StorageError<u64> {
     StorageIOError::new(ErrorSubject::StateMachine, verb, AnyError::new(error)).into()
 }
 
@@ -83,8 +83,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
         let state = self.state.clone();
         let snapshots = self.snapshots.clone();
         let saved = wmall_tasks::blocking(move || snapshots.save(&state)).await;
-        let saved = saved.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
-        let (meta, file) = saved.map_err(|e| failed(ErrorVerb::Write, &e))?;
+        let saved = saved.map_err(|_| storage_error(ErrorVerb::Write, &worker_thread_died()))?;
+        let (meta, file) = saved.map_err(|e| storage_error(ErrorVerb::Write, &e))?;
 
         Ok(Snapshot {
             meta,
@@ -128,10 +128,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
         // Use a blocking thread, so that a slow disk under the state database stalls only applying.
         let state = self.state.clone();
         let applied = wmall_tasks::blocking(move || apply_in_batches(&state, entries)).await;
-        let applied = applied.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
+        let applied =
+            applied.map_err(|_| storage_error(ErrorVerb::Write, &worker_thread_died()))?;
 
         self.announce_map();
-        applied.map_err(|e| failed(ErrorVerb::Write, &e))
+        applied.map_err(|e| storage_error(ErrorVerb::Write, &e))
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
@@ -142,7 +143,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         &mut self,
     ) -> Result<Box<tokio::fs::File>, StorageError<u64>> {
         let path = self.snapshots.receiving();
-        let options = || {
+        let create_file = || {
             File::options()
                 .read(true)
                 .write(true)
@@ -150,7 +151,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 .truncate(true)
                 .open(path)
         };
-        let file = options().map_err(|e| failed(ErrorVerb::Write, &e))?;
+        let file = create_file().map_err(|e| storage_error(ErrorVerb::Write, &e))?;
         Ok(Box::new(tokio::fs::File::from_std(file)))
     }
 
@@ -163,7 +164,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         snapshot
             .flush()
             .await
-            .map_err(|e| failed(ErrorVerb::Write, &e))?;
+            .map_err(|e| storage_error(ErrorVerb::Write, &e))?;
         let mut received = snapshot.into_std().await;
 
         let state = self.state.clone();
@@ -173,7 +174,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let path = snapshots.accept(&mut received)?;
             snapshots.restore(&path, &state)
         });
-        let installed = ticking(installed, || folder.transfers.record_receiving()).await;
+        let installed = with_ticks(installed, || folder.transfers.record_receiving()).await;
 
         // Fail the log purge that is waiting for this snapshot.
         if !matches!(installed, Ok(Ok(_))) {
@@ -181,10 +182,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
         }
 
         self.announce_map();
-        let installed = installed.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
+        let installed =
+            installed.map_err(|_| storage_error(ErrorVerb::Write, &worker_thread_died()))?;
         installed
             .map(|_| ())
-            .map_err(|e| failed(ErrorVerb::Write, &e))
+            .map_err(|e| storage_error(ErrorVerb::Write, &e))
     }
 
     async fn get_current_snapshot(
@@ -192,8 +194,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
     ) -> Result<Option<Snapshot<TypeConfig>>, StorageError<u64>> {
         let this = self.clone();
         let current = wmall_tasks::blocking(move || this.snapshots.current(&this.state)).await;
-        let current = current.map_err(|_| failed(ErrorVerb::Read, &worker_thread_died()))?;
-        let current = current.map_err(|e| failed(ErrorVerb::Read, &e))?;
+        let current = current.map_err(|_| storage_error(ErrorVerb::Read, &worker_thread_died()))?;
+        let current = current.map_err(|e| storage_error(ErrorVerb::Read, &e))?;
         Ok(current.map(|(meta, file)| Snapshot {
             meta,
             snapshot: Box::new(tokio::fs::File::from_std(file)),

@@ -25,6 +25,6 @@ pub use machine::Machine;
 pub use network::{Network, answer};
 pub use peers::NotAMember;
 pub(crate) use peers::{Peers, hello_all};
-pub(crate) use remote::Remote;
+pub(crate) use remote::RemoteMember;
 pub use snapshot::{SnapshotError, SnapshotFolder, SnapshotSummary};
 pub(crate) use snapshot_trigger::trigger_snapshots;

@@ -14,11 +14,11 @@ use wmall_proto::rpc::{RaftCall, RaftRequest, RaftResponse, Response};
 use wmall_proto::{ErrorCode, RpcError, codec};
 use wmall_transport::progress;
 
-use super::appends::Appends;
+use super::appends::AppendSender;
 use super::peers::Peers;
-use super::remote::{Remote, lost};
+use super::remote::{RemoteMember, to_call_error};
 use super::snapshot::SnapshotFolder;
-use super::transfers::ticking;
+use super::transfers::with_ticks;
 use super::wire::{Envelope, WireEntry, decode, from_json, from_wire, malformed, to_json};
 use crate::types::{Member, Raft, TypeConfig};
 
@@ -39,8 +39,8 @@ impl Network {
 
 /// The Raft RPC client for one member.
 pub struct Peer {
-    remote: Remote,
-    appends: Appends,
+    remote: RemoteMember,
+    appends: AppendSender,
     snapshots: Arc<SnapshotFolder>,
     /// Whether the snapshot that is being sent has failed its verification.
     is_sending_damaged: bool,
@@ -50,13 +50,13 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, id: u64, node: &Member) -> Peer {
-        let remote = Remote {
+        let remote = RemoteMember {
             peers: self.0.clone(),
             id,
             member: node.clone(),
         };
         Peer {
-            appends: Appends::new(remote.clone()),
+            appends: AppendSender::new(remote.clone()),
             remote,
             snapshots: self.1.clone(),
             is_sending_damaged: false,
@@ -70,7 +70,7 @@ impl Peer {
     fn holding_log<F: Future>(&self, index: u64, work: F) -> impl Future<Output = F::Output> {
         let transfers = &self.snapshots.transfers;
         let member = self.remote.id;
-        ticking(work, move || transfers.record_sending(member, index))
+        with_ticks(work, move || transfers.record_sending(member, index))
     }
 }
 
@@ -105,12 +105,12 @@ impl RaftNetwork<TypeConfig> for Peer {
                 .remote
                 .peers
                 .replication
-                .track(self.snapshots.reporting(verifying));
+                .track(self.snapshots.with_progress(verifying));
             self.is_sending_damaged |= self.holding_log(index, verifying).await.unwrap_or(true);
         }
 
         if self.is_sending_damaged {
-            return Err(lost(RpcError::new(
+            return Err(to_call_error(RpcError::new(
                 ErrorCode::Unreachable,
                 "the snapshot is damaged",
             )));
@@ -161,7 +161,7 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
         RaftRequest::Append(bytes) => {
             let envelope: Envelope<Vec<WireEntry>> = decode(bytes)?;
             let (vote, prev_log_id, leader_commit) = from_json(&envelope.head)?;
-            peers.hear(&call, vote)?;
+            peers.record_acknowledgements(&call, vote)?;
 
             let entries = envelope
                 .tail
@@ -174,7 +174,7 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
                 entries,
                 leader_commit,
             };
-            RaftResponse::Append(outcome(append_paced(raft, request).await)?)
+            RaftResponse::Append(encode_outcome(append_paced(raft, request).await)?)
         }
         RaftRequest::Snapshot(bytes) => {
             let Envelope { head, tail: data } = decode(bytes)?;
@@ -186,19 +186,19 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
                 data,
                 done,
             };
-            RaftResponse::Snapshot(outcome(raft.install_snapshot(request).await)?)
+            RaftResponse::Snapshot(encode_outcome(raft.install_snapshot(request).await)?)
         }
         RaftRequest::Vote(bytes) => {
             let request: VoteRequest<u64> = from_json(bytes)?;
-            RaftResponse::Vote(outcome(raft.vote(request).await)?)
+            RaftResponse::Vote(encode_outcome(raft.vote(request).await)?)
         }
-        RaftRequest::Hello => RaftResponse::Hello(peers.known(call.from)),
+        RaftRequest::Hello => RaftResponse::Hello(peers.known_cluster(call.from)),
         RaftRequest::Forward(_) | RaftRequest::Join(_) => {
             return Err(malformed("a forwarded call cannot be forwarded again"));
         }
     };
 
-    Ok(peers.answer(response))
+    Ok(peers.wrap_response(response))
 }
 
 /// Appends entries no faster than this member applies them, because openraft keeps committed
@@ -235,7 +235,7 @@ async fn append_paced(
 
 /// Encodes openraft's result for the response. A fatal error, after which Raft has stopped, becomes an RPC
 /// error.
-fn outcome<T: Serialize, E: Serialize + std::error::Error>(
+fn encode_outcome<T: Serialize, E: Serialize + std::error::Error>(
     outcome: Result<T, RaftError<u64, E>>,
 ) -> Result<Vec<u8>, RpcError> {
     match outcome {

@@ -27,10 +27,10 @@ use wmall_runtime::live;
 use wmall_transport::progress::Progress;
 use wmall_transport::{Endpoint, Target};
 
-use super::answers::Answers;
+use super::answers::MemberResponses;
 use super::log_store::LogStore;
 use crate::backup::BackupWatch;
-use crate::born::Born;
+use crate::born::MemberIdentity;
 use crate::leader::{ClusterClock, Volumes};
 use crate::types::{Member, Raft};
 
@@ -87,19 +87,19 @@ impl NotAMember {
 
 /// This member's identity and what it knows about the other members.
 pub struct Peers {
-    born: Born,
+    born: MemberIdentity,
     endpoint: Endpoint,
     log: LogStore,
     clock: Arc<ClusterClock>,
     volumes: Arc<Volumes>,
     /// Status of this member's backups, which is included in its responses.
     backups: Arc<BackupWatch>,
-    answers: Answers,
+    answers: MemberResponses,
     /// Progress of the entries and snapshots that are being sent.
     pub(crate) replication: Progress,
     raft: OnceLock<Raft>,
     /// Whether outgoing appends are suppressed, so that the others elect a new leader.
-    silent: AtomicBool,
+    appends_suppressed: AtomicBool,
     /// The last entry that each member acknowledged, by Raft id, as last reported by a leader. Bounded by the
     /// number of members.
     acknowledged: Mutex<BTreeMap<u64, Acknowledged>>,
@@ -108,15 +108,15 @@ pub struct Peers {
 
 /// How long a starting member waits for the others to report what they know about it. Running members respond
 /// immediately, and there is no point in waiting for stopped ones.
-const HELLO: Duration = Duration::from_millis(500);
+const LOCAL_HELLO_TIMEOUT: Duration = Duration::from_millis(500);
 /// The `Hello` timeout if any member is on another machine. It allows for a lost packet in the
 /// handshake with a distant site.
-const REMOTE_HELLO: Duration = Duration::from_secs(2);
+const REMOTE_HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Peers {
     /// Creates the peer state for the member identified by `born`.
     pub(crate) fn new(
-        born: Born,
+        born: MemberIdentity,
         endpoint: Endpoint,
         log: LogStore,
         clock: Arc<ClusterClock>,
@@ -130,10 +130,10 @@ impl Peers {
             clock,
             volumes,
             backups,
-            answers: Answers::default(),
+            answers: MemberResponses::default(),
             replication: Progress::default(),
             raft: OnceLock::new(),
-            silent: AtomicBool::new(false),
+            appends_suppressed: AtomicBool::new(false),
             acknowledged: Mutex::default(),
             stopped: watch::Sender::new(None),
         })
@@ -146,15 +146,15 @@ impl Peers {
 
     /// Stops or resumes sending appends to the other members.
     pub(crate) fn suppress_appends(&self, silent: bool) {
-        self.silent.store(silent, Ordering::Release);
+        self.appends_suppressed.store(silent, Ordering::Release);
     }
 
-    pub(super) fn is_silent(&self) -> bool {
-        self.silent.load(Ordering::Acquire)
+    pub(super) fn is_suppressing_appends(&self) -> bool {
+        self.appends_suppressed.load(Ordering::Acquire)
     }
 
     /// Returns the record of the other members' last responses.
-    pub(crate) fn answers(&self) -> &Answers {
+    pub(crate) fn answers(&self) -> &MemberResponses {
         &self.answers
     }
 
@@ -210,7 +210,7 @@ impl Peers {
     }
 
     /// Wraps a message for another member, addressed to the incarnation listed in the membership.
-    pub(crate) fn address(&self, to: &Member, message: RaftRequest) -> RaftCall {
+    pub(crate) fn wrap_request(&self, to: &Member, message: RaftRequest) -> RaftCall {
         RaftCall {
             from: self.born.id,
             incarnation: self.born.incarnation,
@@ -243,20 +243,21 @@ impl Peers {
     /// free space, and returns the Raft message.
     pub(super) fn accept_response(
         &self,
-        of: &Member,
+        member: &Member,
         answer: RaftAnswer,
     ) -> Result<RaftResponse, RpcError> {
-        if answer.incarnation != of.incarnation {
+        if answer.incarnation != member.incarnation {
             let reason = format!(
                 "{} responded with an incarnation that does not match the Raft membership",
-                of.name
+                member.name
             );
             return Err(RpcError::new(ErrorCode::Denied, reason));
         }
 
-        self.clock.hear(&of.name, answer.now_ms);
-        self.answers.hear(&of.name, answer.report, Instant::now());
-        self.volumes.hear(&of.name, answer.volumes);
+        self.clock.record_report(&member.name, answer.now_ms);
+        self.answers
+            .record(&member.name, answer.report, Instant::now());
+        self.volumes.record_report(&member.name, answer.volumes);
         Ok(answer.message)
     }
 
@@ -266,14 +267,14 @@ impl Peers {
     /// `Hello` is exempt from the sender check: it changes no Raft state, and it is how a recreated member
     /// learns that it is invalid.
     pub(crate) fn check_call_incarnations(&self, call: &RaftCall) -> Result<(), RpcError> {
-        let stranger = |what: &str| {
+        let mismatch = |what: &str| {
             RpcError::new(
                 ErrorCode::Denied,
                 format!("{what} does not match the Raft membership"),
             )
         };
         if call.to.is_some_and(|to| to != self.born.incarnation) {
-            return Err(stranger("the recipient's incarnation"));
+            return Err(mismatch("the recipient's incarnation"));
         }
 
         let members = self.members();
@@ -282,14 +283,18 @@ impl Peers {
                 .get(&call.from)
                 .is_some_and(|known| known.incarnation != call.incarnation)
         {
-            return Err(stranger("the sender's incarnation"));
+            return Err(mismatch("the sender's incarnation"));
         }
         Ok(())
     }
 
     /// Records the acknowledgements that the leader reports with an append. Stops this member if
     /// its log ends before an entry that it has acknowledged. `vote` is the leader's vote.
-    pub(super) fn hear(&self, call: &RaftCall, vote: Vote<u64>) -> Result<(), RpcError> {
+    pub(super) fn record_acknowledgements(
+        &self,
+        call: &RaftCall,
+        vote: Vote<u64>,
+    ) -> Result<(), RpcError> {
         // Ignore a deposed leader: it may report entries that the current leader has since truncated.
         if self.log.vote().is_some_and(|own| vote < own) {
             return Ok(());
@@ -347,7 +352,7 @@ impl Peers {
     }
 
     /// Wraps a Raft response with this member's incarnation, clock, free space and status report.
-    pub(super) fn answer(&self, message: RaftResponse) -> Response {
+    pub(super) fn wrap_response(&self, message: RaftResponse) -> Response {
         let incarnation = self.born.incarnation;
         let report = self.report();
         let now_ms = wmall_runtime::clock::now_ms();
@@ -363,7 +368,7 @@ impl Peers {
 
     /// Returns what this member knows about its cluster and about member `asking`, or `None` if it has never
     /// been part of a cluster.
-    pub(super) fn known(&self, asking: u64) -> Option<KnownCluster> {
+    pub(super) fn known_cluster(&self, asking: u64) -> Option<KnownCluster> {
         let members = self.members();
         // A member that has voted but has not received a membership yet does not know a cluster either.
         if self.log.is_pristine() || members.is_empty() {
@@ -403,18 +408,22 @@ impl Peers {
         let is_local = others
             .iter()
             .all(|(_, target)| target.address.is_loopback());
-        let timeout = if is_local { HELLO } else { REMOTE_HELLO };
+        let timeout = if is_local {
+            LOCAL_HELLO_TIMEOUT
+        } else {
+            REMOTE_HELLO_TIMEOUT
+        };
 
         for (name, known) in hello_all(&self.endpoint, self.born, others, timeout).await {
             let Some(known) = known.1 else { continue };
-            check_own_state(self.born, (last, voted), &known, name.as_str())?;
+            check_own_state(self.born, last, voted, &known, name.as_str())?;
         }
         Ok(())
     }
 
     /// Asks a prospective member for its incarnation. Fails if the node has ever been part of a cluster or
     /// does not support feature level `level`.
-    pub(crate) async fn greet(
+    pub(crate) async fn check_new_member(
         &self,
         target: &Target,
         level: u32,
@@ -452,18 +461,19 @@ impl Peers {
 /// An incarnation mismatch is ignored if `by` has no leader, since `by` may be left over from before the
 /// cluster was restored.
 fn check_own_state(
-    born: Born,
-    (last, voted): (u64, (u64, u64)),
+    born: MemberIdentity,
+    last: u64,
+    voted: (u64, u64),
     known: &KnownCluster,
     by: &str,
 ) -> Result<(), NotAMember> {
     let id = born.id;
     let by = by.to_string();
     match known.members.iter().find(|(member, _)| *member == id) {
-        Some((_, life)) if *life != born.incarnation && known.led => {
+        Some((_, incarnation)) if *incarnation != born.incarnation && known.led => {
             Err(NotAMember::Replaced { id, by })
         }
-        Some((_, life)) if *life != born.incarnation => {
+        Some((_, incarnation)) if *incarnation != born.incarnation => {
             tracing::warn!(
                 name: "a_member_without_a_leader_knows_this_one_in_another_life_is_it_of_a_former_cluster",
                 by,
@@ -492,11 +502,11 @@ pub(crate) type Hello = (Incarnation, Option<KnownCluster>);
 
 async fn hello(
     endpoint: &Endpoint,
-    own: Born,
+    own: MemberIdentity,
     target: &Target,
     deadline: Duration,
 ) -> Result<(Hello, Release), RpcError> {
-    let Born {
+    let MemberIdentity {
         id: from,
         incarnation,
     } = own;
@@ -528,18 +538,18 @@ async fn hello(
 /// Sends `Hello` to all `others` concurrently and returns the responses that arrive within the deadline.
 pub(crate) async fn hello_all(
     endpoint: &Endpoint,
-    own: Born,
+    own: MemberIdentity,
     others: &[(NodeName, Target)],
     deadline: Duration,
 ) -> Vec<(NodeName, Hello)> {
-    let mut asked = JoinSet::new();
+    let mut calls = JoinSet::new();
     for (name, target) in others.iter().cloned() {
         let endpoint = endpoint.clone();
-        asked.spawn(async move { (name, hello(&endpoint, own, &target, deadline).await) });
+        calls.spawn(async move { (name, hello(&endpoint, own, &target, deadline).await) });
     }
 
     let mut answers = Vec::new();
-    while let Some(answered) = asked.join_next().await {
+    while let Some(answered) = calls.join_next().await {
         if let Ok((name, Ok((hello, _)))) = answered {
             answers.push((name, hello));
         }
@@ -553,7 +563,7 @@ mod tests {
 
     #[test]
     fn recreated_or_rolled_back_directory_is_rejected() {
-        let born = Born {
+        let born = MemberIdentity {
             id: 2,
             incarnation: Incarnation([2; 16]),
         };
@@ -566,7 +576,7 @@ mod tests {
             led: true,
         };
         let judge_as =
-            |voted, known: &KnownCluster| check_own_state(born, (10, voted), known, "metadata-1");
+            |voted, known: &KnownCluster| check_own_state(born, 10, voted, known, "metadata-1");
         let judge = |known: &KnownCluster| judge_as((5, 1), known);
         let by = || "metadata-1".to_string();
 

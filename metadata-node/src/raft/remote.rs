@@ -13,18 +13,18 @@ use super::peers::Peers;
 use super::wire::{Envelope, WireEntry, from_json, malformed, to_json, to_wire};
 use crate::types::{Member, TypeConfig, target};
 
-pub(crate) type Appended = Result<AppendEntriesResponse<u64>, CallError<Infallible>>;
+pub(crate) type AppendResult = Result<AppendEntriesResponse<u64>, CallError<Infallible>>;
 pub(crate) type CallError<E> = RPCError<u64, Member, RaftError<u64, E>>;
 
 /// Sends Raft messages to one member.
 #[derive(Clone)]
-pub(crate) struct Remote {
+pub(crate) struct RemoteMember {
     pub(crate) peers: Arc<Peers>,
     pub(crate) id: u64,
     pub(crate) member: Member,
 }
 
-impl Remote {
+impl RemoteMember {
     /// Returns whether the member is connected, and at another site.
     pub(super) fn is_distant(&self) -> bool {
         !self
@@ -39,13 +39,13 @@ impl Remote {
         self,
         request: AppendEntriesRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Appended {
-        if self.peers.is_silent() {
-            let aside = RpcError::new(
+    ) -> AppendResult {
+        if self.peers.is_suppressing_appends() {
+            let error = RpcError::new(
                 ErrorCode::Unreachable,
                 "this member's clock is too skewed for it to act as leader",
             );
-            return Err(lost(aside));
+            return Err(to_call_error(error));
         }
 
         let AppendEntriesRequest {
@@ -70,8 +70,10 @@ impl Remote {
         E: std::error::Error + DeserializeOwned,
     {
         let no_name = || RpcError::internal("the member's name is invalid");
-        let target = target(&self.member).ok_or_else(no_name).map_err(lost)?;
-        let call = MetadataRequest::Raft(self.peers.address(&self.member, request)).into();
+        let target = target(&self.member)
+            .ok_or_else(no_name)
+            .map_err(to_call_error)?;
+        let call = MetadataRequest::Raft(self.peers.wrap_request(&self.member, request)).into();
 
         let answer = self
             .peers
@@ -79,27 +81,33 @@ impl Remote {
             .track(self.peers.endpoint().call(&target, &call, timeout))
             .await;
 
-        let message = match answer.map_err(lost)? {
+        let message = match answer.map_err(to_call_error)? {
             Response::Raft(answer) => self
                 .peers
                 .accept_response(&self.member, answer)
-                .map_err(lost)?,
-            _ => return Err(lost(malformed("unexpected response type".to_string()))),
+                .map_err(to_call_error)?,
+            _ => {
+                return Err(to_call_error(malformed(
+                    "unexpected response type".to_string(),
+                )));
+            }
         };
         let bytes = match message {
             RaftResponse::Append(bytes)
             | RaftResponse::Vote(bytes)
             | RaftResponse::Snapshot(bytes) => bytes,
-            RaftResponse::Hello(_) => return Err(lost(malformed("unexpected `Hello` response"))),
+            RaftResponse::Hello(_) => {
+                return Err(to_call_error(malformed("unexpected `Hello` response")));
+            }
         };
 
-        let outcome: Result<T, RaftError<u64, E>> = from_json(&bytes).map_err(lost)?;
+        let outcome: Result<T, RaftError<u64, E>> = from_json(&bytes).map_err(to_call_error)?;
         outcome.map_err(|error| RPCError::RemoteError(RemoteError::new(self.id, error)))
     }
 }
 
 /// Converts the error of a failed call to openraft's type.
-pub(super) fn lost<E: std::error::Error>(error: RpcError) -> CallError<E> {
+pub(super) fn to_call_error<E: std::error::Error>(error: RpcError) -> CallError<E> {
     match error.code {
         // openraft backs off from a peer that is reported as unreachable.
         ErrorCode::Unreachable | ErrorCode::Denied => {

@@ -6,13 +6,13 @@
 /// Lower bound on the log size, in bytes, that makes a snapshot due.
 const MIN_LOG_BYTES: u64 = 256 << 20;
 /// The interval grows by one log byte for this many bytes of the last snapshot.
-const PER_LOG_BYTE: u64 = 3;
+const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 3;
 /// The interval grows by one entry for this many bytes of the last snapshot.
-const PER_ENTRY: u64 = 8 << 10;
+const SNAPSHOT_BYTES_PER_ENTRY: u64 = 8 << 10;
 /// Bounds the log's index, which takes about 200 bytes of memory per entry.
 const MAX_ENTRIES: u64 = 1_000_000;
 /// The log that is kept before a snapshot, so that slightly lagging members can catch up from it.
-pub(super) const TAIL: Amount = Amount {
+pub(super) const RETAINED_TAIL: LogSize = LogSize {
     entries: 2_000,
     bytes: 64 << 20,
 };
@@ -21,17 +21,17 @@ const HELD_INTERVALS: u64 = 3;
 
 /// The size of a range of the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Amount {
+pub(super) struct LogSize {
     pub(super) entries: u64,
     pub(super) bytes: u64,
 }
 
-impl Amount {
+impl LogSize {
     /// Returns how much new log makes the next snapshot due, given the size of the last snapshot.
     pub(super) fn interval(min_entries: u64, snapshot_bytes: u64) -> Self {
         Self {
-            entries: min_entries.max(MAX_ENTRIES.min(snapshot_bytes / PER_ENTRY)),
-            bytes: MIN_LOG_BYTES.max(snapshot_bytes / PER_LOG_BYTE),
+            entries: min_entries.max(MAX_ENTRIES.min(snapshot_bytes / SNAPSHOT_BYTES_PER_ENTRY)),
+            bytes: MIN_LOG_BYTES.max(snapshot_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE),
         }
     }
 
@@ -48,7 +48,7 @@ impl Amount {
 
 /// The log indices that determine snapshots and purges.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Positions {
+pub(super) struct LogPositions {
     /// The last entry in the newest snapshot.
     pub(super) covered: u64,
     pub(super) applied: u64,
@@ -58,7 +58,7 @@ pub(super) struct Positions {
 
 /// The maintenance that the log's size calls for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct LogMaintenance {
     pub(super) snapshot: bool,
     /// Index up to which entries can be purged, inclusive.
     pub(super) purge: Option<u64>,
@@ -66,13 +66,13 @@ pub(super) struct Wanted {
 
 /// Decides whether to take a snapshot and how far to purge. `entries` yields each entry's index and
 /// size, in log order.
-pub(super) fn wanted(
+pub(super) fn maintenance_due(
     entries: impl DoubleEndedIterator<Item = (u64, u64)>,
-    at: Positions,
-    interval: Amount,
-) -> Wanted {
-    let mut uncovered = Amount::default();
-    let mut kept = Amount::default();
+    at: LogPositions,
+    interval: LogSize,
+) -> LogMaintenance {
+    let mut uncovered = LogSize::default();
+    let mut kept = LogSize::default();
     let mut purge = None;
 
     for (index, length) in entries.rev().filter(|(index, _)| *index <= at.applied) {
@@ -84,13 +84,13 @@ pub(super) fn wanted(
         kept.add(length);
         let is_held =
             at.held.is_some_and(|held| index >= held) && !kept.exceeds(interval, HELD_INTERVALS);
-        if kept.exceeds(TAIL, 1) && !is_held {
+        if kept.exceeds(RETAINED_TAIL, 1) && !is_held {
             purge = Some(index);
             break;
         }
     }
 
-    Wanted {
+    LogMaintenance {
         snapshot: uncovered.exceeds(interval, 1),
         purge,
     }
@@ -100,34 +100,34 @@ pub(super) fn wanted(
 mod tests {
     use super::*;
 
-    fn of(length: u64, covered: u64, applied: u64, held: Option<u64>) -> (bool, Option<u64>) {
+    fn decide(length: u64, covered: u64, applied: u64, held: Option<u64>) -> (bool, Option<u64>) {
         let entries = (1..=applied + 5).map(|index| (index, length));
-        let Wanted { snapshot, purge } = wanted(
+        let LogMaintenance { snapshot, purge } = maintenance_due(
             entries,
-            Positions {
+            LogPositions {
                 covered,
                 applied,
                 held,
             },
-            Amount::interval(5000, 0),
+            LogSize::interval(5000, 0),
         );
         (snapshot, purge)
     }
 
     #[test]
-    fn entries_or_bytes_make_a_snapshot_due_and_bound_the_tail() {
+    fn limits_apply_to_both_entries_and_bytes() {
         assert_eq!(
-            [of(1, 0, 5000, None), of(1, 0, 5001, None)],
+            [decide(1, 0, 5000, None), decide(1, 0, 5001, None)],
             [(false, None), (true, None)]
         );
-        assert_eq!(of(1, 5000, 5001, None), (false, Some(3000)));
-        assert_eq!(of(4 << 20, 20, 85, None), (true, Some(4)));
+        assert_eq!(decide(1, 5000, 5001, None), (false, Some(3000)));
+        assert_eq!(decide(4 << 20, 20, 85, None), (true, Some(4)));
     }
 
     #[test]
-    fn the_log_is_held_for_an_installing_member_up_to_a_limit() {
-        assert_eq!(of(1, 10_000, 10_000, Some(700)), (false, Some(699)));
-        assert_eq!(of(1, 20_000, 20_000, Some(700)), (false, Some(5000)));
+    fn log_held_for_installing_member_is_bounded() {
+        assert_eq!(decide(1, 10_000, 10_000, Some(700)), (false, Some(699)));
+        assert_eq!(decide(1, 20_000, 20_000, Some(700)), (false, Some(5000)));
     }
 
     #[test]
@@ -135,7 +135,7 @@ mod tests {
         let mut files = 0;
         let mut written = 0;
         while files < 1_000_000_000 {
-            files += Amount::interval(1, files * 400).bytes / 250;
+            files += LogSize::interval(1, files * 400).bytes / 250;
             written += files;
         }
 

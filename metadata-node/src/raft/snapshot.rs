@@ -20,26 +20,26 @@ use wmall_kv::StoreError;
 
 use wmall_state::{Audit, Auditor, State};
 
-use self::streams::{Hashing, Syncing};
+use self::streams::{HashingStream, SyncingFile};
 use super::position::{members_to_raft, to_raft};
-use super::transfers::{Transfers, reporting_advance};
+use super::transfers::{SnapshotTransfers, with_progress_reports};
 use crate::types::Member;
 
 const MAGIC: &[u8; 8] = b"WMALLSNP";
 const VERSION: u32 = 5;
 const VERSION_OF_FORMAT_1: u32 = 3;
 /// Key length that marks the end of the key-value pairs. No real key is this long.
-const END: u32 = u32::MAX;
+const END_OF_PAIRS: u32 = u32::MAX;
 /// Maximum accepted length of a key or value, in bytes.
 const MAX_FIELD: u32 = 64 << 20;
 /// Number of bytes at the end of a file that are searched for the Raft metadata.
-const TRAILER: u64 = 64 << 10;
+const MAX_TRAILER_BYTES: u64 = 64 << 10;
 /// Size of the read and write buffers. BLAKE3 is fast only on long inputs.
-const BUFFER: usize = 256 << 10;
+const BUFFER_BYTES: usize = 256 << 10;
 /// Number of snapshots to keep.
-const KEEP: usize = 2;
+const SNAPSHOTS_KEPT: usize = 2;
 /// Name of the last snapshot that failed its verification.
-const DAMAGED: &str = "damaged";
+const DAMAGED_FILE_NAME: &str = "damaged";
 
 pub(crate) type Meta = SnapshotMeta<u64, Member>;
 
@@ -83,7 +83,7 @@ pub struct SnapshotFolder {
     cluster: [u8; 16],
     /// Index of the newest durable snapshot. `None` after a received snapshot has failed to install.
     published: watch::Sender<Option<u64>>,
-    pub(crate) transfers: Transfers,
+    pub(crate) transfers: SnapshotTransfers,
     /// Held while a snapshot is built.
     building: Mutex<()>,
     /// Bytes of snapshots that have been read or written, as a measure of progress.
@@ -105,7 +105,7 @@ impl SnapshotFolder {
             folder: folder.to_path_buf(),
             cluster,
             published: watch::Sender::new(None),
-            transfers: Transfers::default(),
+            transfers: SnapshotTransfers::default(),
             building: Mutex::default(),
             processed: AtomicU64::new(0),
         };
@@ -131,22 +131,22 @@ impl SnapshotFolder {
     }
 
     /// Runs `work`, and reports progress to its caller while snapshots are being read or written.
-    pub(crate) async fn reporting<T>(&self, work: impl Future<Output = T>) -> T {
-        reporting_advance(work, || self.processed.load(Ordering::Relaxed)).await
+    pub(crate) async fn with_progress<T>(&self, work: impl Future<Output = T>) -> T {
+        with_progress_reports(work, || self.processed.load(Ordering::Relaxed)).await
     }
 
-    fn count(&self, bytes: usize) {
+    fn record_progress(&self, bytes: usize) {
         self.processed.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Passes all bytes of `from` to `to`, and records the progress.
     fn copy(&self, from: impl Read, mut to: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let mut from = BufReader::with_capacity(BUFFER, from);
+        let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
         while let bytes @ [_, ..] = from.fill_buf()? {
             let length = bytes.len();
             to(bytes)?;
             from.consume(length);
-            self.count(length);
+            self.record_progress(length);
         }
         Ok(())
     }
@@ -163,7 +163,7 @@ impl SnapshotFolder {
             return false;
         };
 
-        let is_set_aside = fs::rename(path, self.folder.join(DAMAGED)).is_ok();
+        let is_set_aside = fs::rename(path, self.folder.join(DAMAGED_FILE_NAME)).is_ok();
         tracing::error!(name: "snapshot_damaged", %error, is_set_aside, "replacing a damaged snapshot");
         true
     }
@@ -173,14 +173,16 @@ impl SnapshotFolder {
         let index = self.published.borrow().unwrap_or(0);
         // Taking a snapshot here would block applying entries, so fall back to the damaged file
         // until its replacement is ready.
-        let opened = [&file_name(index), DAMAGED].into_iter().find_map(|name| {
-            let file = File::open(self.folder.join(name)).ok()?;
-            Some((
-                self.read_meta(&file)
-                    .filter(|meta| meta.snapshot_id == file_name(index))?,
-                file,
-            ))
-        });
+        let opened = [&file_name(index), DAMAGED_FILE_NAME]
+            .into_iter()
+            .find_map(|name| {
+                let file = File::open(self.folder.join(name)).ok()?;
+                Some((
+                    self.read_meta(&file)
+                        .filter(|meta| meta.snapshot_id == file_name(index))?,
+                    file,
+                ))
+            });
 
         if opened.is_some() || index == 0 {
             Ok(opened)
@@ -198,14 +200,14 @@ impl SnapshotFolder {
             .filter(|()| head[..] == self.header())?;
 
         let end = file.metadata().ok()?.len().checked_sub(32)?;
-        let mut trailer = vec![0; end.min(TRAILER) as usize];
-        file.read_exact_at(&mut trailer, end.saturating_sub(TRAILER))
+        let mut trailer = vec![0; end.min(MAX_TRAILER_BYTES) as usize];
+        file.read_exact_at(&mut trailer, end.saturating_sub(MAX_TRAILER_BYTES))
             .ok()?;
 
         // The metadata is preceded by the end marker and its own length.
         let marker = |at: usize| {
             [
-                END.to_le_bytes(),
+                END_OF_PAIRS.to_le_bytes(),
                 ((trailer.len() - at) as u32).to_le_bytes(),
             ]
             .concat()
@@ -246,7 +248,7 @@ impl SnapshotFolder {
 
     /// Writes a consistent snapshot of the state and publishes it in the directory.
     pub fn save(&self, state: &State) -> Result<(Meta, File), SnapshotError> {
-        let _alone = self.building.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.building.lock().unwrap_or_else(PoisonError::into_inner);
         let temporary = self.folder.join("building.new");
         let meta = self.write(state, &temporary)?;
 
@@ -262,9 +264,9 @@ impl SnapshotFolder {
         // The log position is known only when the dump ends, so the snapshot's metadata follows the pairs.
         let file = File::create(path)?;
         let mut out = BufWriter::with_capacity(
-            BUFFER,
-            Hashing {
-                inner: Syncing::new(file),
+            BUFFER_BYTES,
+            HashingStream {
+                inner: SyncingFile::new(file),
                 hasher: blake3::Hasher::new(),
             },
         );
@@ -275,14 +277,14 @@ impl SnapshotFolder {
                 out.write_all(&(key.len() as u32).to_le_bytes())?;
                 out.write_all(&(value.len() as u32).to_le_bytes())?;
                 out.write_all(key)?;
-                self.count(key.len() + value.len());
+                self.record_progress(key.len() + value.len());
                 out.write_all(value)
             })
             .map_err(|e| match e {
                 wmall_state::DumpError::Store(error) => SnapshotError::Store(error),
                 wmall_state::DumpError::Io(error) => SnapshotError::Io(error),
             })?;
-        out.write_all(&END.to_le_bytes())?;
+        out.write_all(&END_OF_PAIRS.to_le_bytes())?;
 
         let name = file_name(applied.index());
         let meta = Meta {
@@ -294,7 +296,7 @@ impl SnapshotFolder {
         out.write_all(&(head.len() as u32).to_le_bytes())?;
         out.write_all(&head)?;
 
-        let Hashing {
+        let HashingStream {
             inner: mut out,
             hasher,
         } = out.into_inner().map_err(io::IntoInnerError::into_error)?;
@@ -311,7 +313,7 @@ impl SnapshotFolder {
     /// Copies a received snapshot, verifies it and publishes it in the directory.
     pub fn accept(&self, received: &mut File) -> Result<PathBuf, SnapshotError> {
         let temporary = self.folder.join("accepting.new");
-        let mut copy = Syncing::new(File::create(&temporary)?);
+        let mut copy = SyncingFile::new(File::create(&temporary)?);
         received.seek(io::SeekFrom::Start(0))?;
         self.copy(received, |bytes| copy.write_all(bytes))?;
         copy.file.sync_all()?;
@@ -332,7 +334,7 @@ impl SnapshotFolder {
         self.published
             .send_modify(|reached| *reached = reached.map(|reached| reached.max(index)));
 
-        for old in self.list()?.iter().rev().skip(KEEP) {
+        for old in self.list()?.iter().rev().skip(SNAPSHOTS_KEPT) {
             fs::remove_file(old)?;
         }
         Ok(path)
@@ -373,10 +375,10 @@ impl SnapshotFolder {
         let meta = self.check(path)?;
 
         let mut reader = BufReader::new(File::open(path)?);
-        skip_head(&mut reader)?;
+        read_header(&mut reader)?;
         let pairs = std::iter::from_fn(|| match read_pair(&mut reader) {
             Ok(pair) => pair
-                .inspect(|pair| self.count(wmall_kv::length(pair)))
+                .inspect(|pair| self.record_progress(wmall_kv::length(pair)))
                 .map(Ok),
             Err(error) => Some(Err(StoreError(error.to_string()))),
         });
@@ -395,7 +397,7 @@ impl SnapshotFolder {
         }
 
         // The fast check failed. Parsing every pair is slower, but identifies the cause.
-        let (cluster, meta) = read_through(path, |_, _| Ok(()))?;
+        let (cluster, meta) = read_and_verify(path, |_, _| Ok(()))?;
         if cluster != self.cluster {
             return Err(SnapshotError::WrongCluster {
                 path: path.display().to_string(),
@@ -407,7 +409,7 @@ impl SnapshotFolder {
     /// Verifies and summarises a snapshot file of any cluster.
     pub fn summary(path: &Path) -> Result<SnapshotSummary, SnapshotError> {
         let mut auditor = Auditor::default();
-        let (cluster, meta) = read_through(path, |key, value| auditor.take(key, value))?;
+        let (cluster, meta) = read_and_verify(path, |key, value| auditor.take(key, value))?;
         Ok(SnapshotSummary {
             cluster: wmall_proto::ids::to_hex(&cluster),
             index: meta.last_log_id.map_or(0, |id| id.index),
@@ -430,19 +432,19 @@ pub struct SnapshotSummary {
 
 /// Reads the whole file, calling `each` for every key-value pair, and verifies its hash. Returns the cluster
 /// id and the snapshot's Raft metadata.
-fn read_through(
+fn read_and_verify(
     path: &Path,
     mut each: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,
 ) -> Result<([u8; 16], Meta), SnapshotError> {
     let shown = || path.display().to_string();
     let damaged = |why| SnapshotError::Damaged { path: shown(), why };
     let file = BufReader::new(File::open(path)?);
-    let mut reader = Hashing {
+    let mut reader = HashingStream {
         inner: file,
         hasher: blake3::Hasher::new(),
     };
 
-    let head = skip_head(&mut reader).map_err(|_| damaged("the file is truncated"))?;
+    let head = read_header(&mut reader).map_err(|_| damaged("the file is truncated"))?;
     if head[..8] == *MAGIC && head[8..12] == VERSION_OF_FORMAT_1.to_le_bytes() {
         return Err(SnapshotError::Format1 { path: shown() });
     }
@@ -484,7 +486,7 @@ fn index_of(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.parse().ok()
 }
 
-fn skip_head(reader: &mut impl Read) -> io::Result<[u8; 28]> {
+fn read_header(reader: &mut impl Read) -> io::Result<[u8; 28]> {
     let mut head = [0u8; 28];
     reader.read_exact(&mut head)?;
     Ok(head)
@@ -501,7 +503,7 @@ fn read_field(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
         return Err(io::ErrorKind::InvalidData.into());
     }
 
-    let mut bytes = Vec::with_capacity(BUFFER.min(length as usize));
+    let mut bytes = Vec::with_capacity(BUFFER_BYTES.min(length as usize));
     reader.take(u64::from(length)).read_to_end(&mut bytes)?;
     if bytes.len() as u32 == length {
         Ok(bytes)
@@ -512,7 +514,7 @@ fn read_field(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
 
 fn read_pair(reader: &mut impl Read) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
     let key_length = read_u32(reader)?;
-    if key_length == END {
+    if key_length == END_OF_PAIRS {
         return Ok(None);
     }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::leadership::matched_index;
 use super::log_store::LogStore;
-use super::size_policy::{Amount, Positions, TAIL, Wanted};
+use super::size_policy::{LogMaintenance, LogPositions, LogSize, RETAINED_TAIL};
 use super::snapshot::SnapshotFolder;
 use crate::types::Raft;
 
@@ -45,8 +45,8 @@ pub(crate) async fn trigger_snapshots(
         let size = snapshots.size(at.covered);
         let is_lost = size.is_none() && at.covered > 0
             || log.purged().is_some_and(|purged| purged.index > at.covered);
-        let Wanted { snapshot, purge } =
-            log.wanted(at, Amount::interval(min_entries, size.unwrap_or(0)));
+        let LogMaintenance { snapshot, purge } =
+            log.maintenance_due(at, LogSize::interval(min_entries, size.unwrap_or(0)));
 
         // Each trigger is a no-op while the previous one is in progress. An error means that Raft has
         // stopped, which is reported elsewhere.
@@ -61,7 +61,7 @@ pub(crate) async fn trigger_snapshots(
     }
 }
 
-fn positions(raft: &Raft, snapshots: &SnapshotFolder) -> Positions {
+fn positions(raft: &Raft, snapshots: &SnapshotFolder) -> LogPositions {
     let metrics = raft.metrics();
     let metrics = metrics.borrow();
     let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
@@ -69,9 +69,9 @@ fn positions(raft: &Raft, snapshots: &SnapshotFolder) -> Positions {
     let applied = index(metrics.last_applied);
     let held = snapshots
         .transfers
-        .held(applied.saturating_sub(TAIL.entries / 10), matched);
+        .oldest_needed_index(applied.saturating_sub(RETAINED_TAIL.entries / 10), matched);
 
-    Positions {
+    LogPositions {
         covered: index(metrics.snapshot),
         applied,
         held,

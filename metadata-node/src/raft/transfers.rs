@@ -5,13 +5,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The log is no longer kept for a member that has made no progress for this long.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an installation counts as active after it was last recorded. The leader's next message
 /// is expected within this time.
-const RECEIVING: Duration = Duration::from_secs(3);
+const RECEIVING_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
-pub(crate) struct Transfers {
+pub(crate) struct SnapshotTransfers {
     /// By member: the log index that it has or is receiving, and when it last made progress.
     sent: Mutex<BTreeMap<u64, (u64, Instant)>>,
     received: Mutex<Option<Instant>>,
@@ -21,21 +21,25 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Transfers {
+impl SnapshotTransfers {
     pub(super) fn record_sending(&self, member: u64, index: u64) {
         lock(&self.sent).insert(member, (index, Instant::now()));
     }
 
     /// Returns the index after which the log is still needed. `matched` returns a member's last replicated entry. A member
     /// is forgotten once it reaches `caught_up`.
-    pub(super) fn held(&self, caught_up: u64, matched: impl Fn(u64) -> u64) -> Option<u64> {
+    pub(super) fn oldest_needed_index(
+        &self,
+        caught_up: u64,
+        matched: impl Fn(u64) -> u64,
+    ) -> Option<u64> {
         let mut sent = lock(&self.sent);
         sent.retain(|member, (index, at)| {
             if matched(*member) > *index {
                 *index = matched(*member);
                 *at = Instant::now();
             }
-            at.elapsed() < IDLE && matched(*member) < caught_up
+            at.elapsed() < IDLE_TIMEOUT && matched(*member) < caught_up
         });
         sent.values().map(|(index, _)| *index).min()
     }
@@ -46,12 +50,12 @@ impl Transfers {
 
     /// Whether this member is installing a snapshot. It gets no heartbeats meanwhile, and must not start an election.
     pub(crate) fn is_receiving(&self) -> bool {
-        lock(&self.received).is_some_and(|at| at.elapsed() < RECEIVING)
+        lock(&self.received).is_some_and(|at| at.elapsed() < RECEIVING_TIMEOUT)
     }
 }
 
 /// Runs `work`, and calls `tick` at its start and twice a second.
-pub(super) async fn ticking<T>(work: impl Future<Output = T>, mut tick: impl FnMut()) -> T {
+pub(super) async fn with_ticks<T>(work: impl Future<Output = T>, mut tick: impl FnMut()) -> T {
     let mut work = std::pin::pin!(work);
     loop {
         tick();
@@ -62,12 +66,12 @@ pub(super) async fn ticking<T>(work: impl Future<Output = T>, mut tick: impl FnM
 }
 
 /// Runs `work`, and reports progress to its caller whenever `position` has advanced.
-pub(super) async fn reporting_advance<T>(
+pub(super) async fn with_progress_reports<T>(
     work: impl Future<Output = T>,
     position: impl Fn() -> u64,
 ) -> T {
     let mut seen = position();
-    ticking(work, move || {
+    with_ticks(work, move || {
         let now = position();
         if std::mem::replace(&mut seen, now) < now {
             wmall_transport::progress::report();
@@ -81,11 +85,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_wait_outlasts_its_timeout_only_while_the_position_advances() {
+    async fn advancing_position_extends_timeout() {
         let started = Instant::now();
         let wait = |per_ms| {
             let position = move || started.elapsed().as_millis() as u64 * per_ms;
-            let work = reporting_advance(tokio::time::sleep(Duration::from_secs(6)), position);
+            let work = with_progress_reports(tokio::time::sleep(Duration::from_secs(6)), position);
             wmall_transport::progress::timeout(Duration::from_secs(2), work)
         };
         assert!(matches!(tokio::join!(wait(1), wait(0)), (Ok(()), Err(_))));

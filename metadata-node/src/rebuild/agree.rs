@@ -8,7 +8,7 @@ use serde::Serialize;
 use wmall_proto::{NodeName, Topology, codec};
 
 /// Number of data nodes that must have the same map, if at least that many returned one.
-const AGREEING: usize = 2;
+const MIN_AGREEING_NODES: usize = 2;
 
 /// A data node whose cluster map differs from the one used for the rebuild.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -21,7 +21,7 @@ pub struct OtherMap {
 
 /// The cluster map chosen for a rebuild.
 #[derive(Debug)]
-pub(super) struct Agreed {
+pub(super) struct AgreedMap {
     pub(super) map: Topology,
     /// The nodes that have this map.
     pub(super) by: Vec<NodeName>,
@@ -30,28 +30,28 @@ pub(super) struct Agreed {
 
 /// Chooses among the maps that nodes returned: the map of node `choice` if given, otherwise the newest that
 /// two nodes agree on, or the only one. If none qualifies, the error lists every node's map version.
-pub(super) fn agree(
-    mut told: BTreeMap<NodeName, Topology>,
+pub(super) fn choose_map(
+    mut maps: BTreeMap<NodeName, Topology>,
     choice: Option<&NodeName>,
-) -> Result<Agreed, Vec<OtherMap>> {
-    let mut alike: BTreeMap<(u64, [u8; 32]), Vec<NodeName>> = BTreeMap::new();
-    for (node, map) in &told {
+) -> Result<AgreedMap, Vec<OtherMap>> {
+    let mut nodes_by_map: BTreeMap<(u64, [u8; 32]), Vec<NodeName>> = BTreeMap::new();
+    for (node, map) in &maps {
         let digest = *blake3::hash(&codec::encode(map)).as_bytes();
-        alike
+        nodes_by_map
             .entry((map.version, digest))
             .or_default()
             .push(node.clone());
     }
 
-    let enough = AGREEING.min(told.len());
-    let mut newest_first = alike.iter().rev();
+    let enough = MIN_AGREEING_NODES.min(maps.len());
+    let mut newest_first = nodes_by_map.iter().rev();
     let by = match choice {
         Some(node) => newest_first.find(|(_, nodes)| nodes.contains(node)),
         None => newest_first.find(|(_, nodes)| nodes.len() >= enough),
     };
     let by = by.map_or_else(Vec::new, |(_, nodes)| nodes.clone());
 
-    let others = told.iter().filter(|(node, _)| !by.contains(node));
+    let others = maps.iter().filter(|(node, _)| !by.contains(node));
     let others = others
         .map(|(node, map)| OtherMap {
             node: node.clone(),
@@ -59,8 +59,8 @@ pub(super) fn agree(
         })
         .collect();
 
-    match by.first().and_then(|node| told.remove(node)) {
-        Some(map) => Ok(Agreed { map, by, others }),
+    match by.first().and_then(|node| maps.remove(node)) {
+        Some(map) => Ok(AgreedMap { map, by, others }),
         None => Err(others),
     }
 }
@@ -76,7 +76,7 @@ mod tests {
     }
 
     /// Builds maps from `(node, version, kind)` triples. Maps of different kinds differ in content.
-    fn told(maps: &[(u8, u64, u8)]) -> BTreeMap<NodeName, Topology> {
+    fn node_maps(maps: &[(u8, u64, u8)]) -> BTreeMap<NodeName, Topology> {
         let map = |&(node, version, kind): &(u8, u64, u8)| {
             let mut map = Topology {
                 version,
@@ -101,7 +101,7 @@ mod tests {
         choice: Option<u8>,
     ) -> Option<(u64, Vec<NodeName>, Vec<NodeName>)> {
         let choice = choice.map(name);
-        let agreed = agree(told(maps), choice.as_ref()).ok()?;
+        let agreed = choose_map(node_maps(maps), choice.as_ref()).ok()?;
         Some((
             agreed.map.version,
             agreed.by,
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_that_two_have_alike_counts() {
+    fn newest_map_shared_by_two_nodes_is_chosen() {
         let nodes = |numbers: &[u8]| numbers.iter().map(|&n| name(n)).collect::<Vec<_>>();
         let all = [(1, 7, 0), (2, 9, 0), (3, 9, 0), (4, 12, 0)];
         assert_eq!(
@@ -144,7 +144,7 @@ mod tests {
         let all = [(1, 7, 0), (2, 8, 0), (3, 9, 1)];
         assert_eq!(outcome(&all, None), None);
         assert_eq!(
-            agree(told(&all), None).unwrap_err().len(),
+            choose_map(node_maps(&all), None).unwrap_err().len(),
             3,
             "all are named"
         );

@@ -12,7 +12,7 @@ use wmall_proto::{Address, ChunkId, DiskId, ErrorCode, NodeName, Role, RpcError,
 use wmall_transport::progress;
 use wmall_transport::{Endpoint, Target, collect};
 
-use super::found::{RebuildError, TIMEOUT, TRIES};
+use super::found::{LIST_ATTEMPTS, RebuildError, TIMEOUT};
 use super::inventory::{FoundChunk, Inventory};
 
 pub(super) type Addresses = BTreeMap<NodeName, Address>;
@@ -34,14 +34,14 @@ pub(super) fn target_of(map: &Topology, node: &NodeName, seeds: &Addresses) -> T
 
 /// Fetches the data nodes' saved cluster maps, starting with `seeds` and continuing with the nodes that each
 /// map lists.
-pub(super) async fn all_maps(
+pub(super) async fn fetch_maps(
     endpoint: &Endpoint,
     seeds: &Addresses,
 ) -> Result<BTreeMap<NodeName, Topology>, RebuildError> {
     let mut waiting = seeds.clone();
     let mut asked = BTreeSet::new();
-    let mut told = BTreeMap::new();
-    let mut last = RpcError::new(ErrorCode::NotFound, "no data node returned a map");
+    let mut maps = BTreeMap::new();
+    let mut last_error = RpcError::new(ErrorCode::NotFound, "no data node returned a map");
 
     while let Some((node, address)) = waiting.pop_first() {
         asked.insert(node.clone());
@@ -63,7 +63,7 @@ pub(super) async fn all_maps(
                     Ok(Some(map)) => map,
                     Ok(None) => continue,
                     Err(error) => {
-                        last = RpcError::internal(error);
+                        last_error = RpcError::internal(error);
                         continue;
                     }
                 };
@@ -75,27 +75,27 @@ pub(super) async fn all_maps(
                     let address = target_of(&map, &node, seeds).address;
                     waiting.entry(node).or_insert(address);
                 }
-                told.insert(target.node, map);
+                maps.insert(target.node, map);
             }
-            Ok(_) => last = RpcError::internal("unexpected response type"),
-            Err(error) => last = error,
+            Ok(_) => last_error = RpcError::internal("unexpected response type"),
+            Err(error) => last_error = error,
         }
     }
 
-    if told.is_empty() {
-        Err(RebuildError::NoMap(last))
+    if maps.is_empty() {
+        Err(RebuildError::NoMap(last_error))
     } else {
-        Ok(told)
+        Ok(maps)
     }
 }
 
-/// Adds the pieces on a node's disks to `found` and returns the number listed. Pieces on a disk whose
+/// Adds the pieces on a node's disks to `inventory` and returns the number listed. Pieces on a disk whose
 /// incarnation is not in the map are counted but not added.
-pub(super) async fn list(
+pub(super) async fn list_pieces(
     endpoint: &Endpoint,
     map: &Topology,
     target: &Target,
-    found: &Inventory,
+    inventory: &Inventory,
 ) -> Result<u64, RpcError> {
     let mut count = 0;
     let mut disk = 0;
@@ -109,7 +109,9 @@ pub(super) async fn list(
             disks,
         } = list_page(endpoint, target, disk, after).await?;
         if let Some(info) = map.disks.values().find(|d| d.incarnation == incarnation) {
-            found.add(info.id, &pieces).map_err(RpcError::internal)?;
+            inventory
+                .add(info.id, &pieces)
+                .map_err(RpcError::internal)?;
         }
 
         count += pieces.len() as u64;
@@ -131,7 +133,7 @@ async fn list_page(
 ) -> Result<PiecePage, RpcError> {
     let list = DataRequest::ListPieces(ListRequest { disk, after }).into();
     let mut last = RpcError::internal("no attempt was made");
-    for _ in 0..TRIES {
+    for _ in 0..LIST_ATTEMPTS {
         match endpoint.call(target, &list, TIMEOUT).await {
             Ok(Response::Pieces(page)) => return Ok(page),
             Ok(_) => return Err(RpcError::internal("unexpected response type")),
@@ -159,9 +161,9 @@ pub(super) async fn read_blocks(
         };
 
         let read = if table.pool.scheme.is_striped() {
-            gather(endpoint, map, seeds, &found).await
+            read_from_shards(endpoint, map, seeds, &found).await
         } else {
-            copy(endpoint, map, seeds, &found).await
+            read_replica(endpoint, map, seeds, &found).await
         };
         if read.as_deref().is_none_or(begins_block) {
             inventory.add_block(found.key, read.unwrap_or_default())?;
@@ -171,7 +173,7 @@ pub(super) async fn read_blocks(
 }
 
 /// Reads a replicated chunk from the first node that has an intact copy.
-async fn copy(
+async fn read_replica(
     endpoint: &Endpoint,
     map: &Topology,
     seeds: &Addresses,
@@ -202,7 +204,7 @@ async fn copy(
 }
 
 /// Reassembles a chunk from its shards, verifying each shard against the digest that its disk reported.
-async fn gather(
+async fn read_from_shards(
     endpoint: &Endpoint,
     map: &Topology,
     seeds: &Addresses,
@@ -215,8 +217,8 @@ async fn gather(
 
     let mut shards: Vec<Option<Vec<u8>>> = vec![None; scheme.width()];
     for (slot, disk) in found.pieces.iter().map(|(disk, piece)| (piece.slot, *disk)) {
-        let there = shards.get(usize::from(slot)).is_none_or(Option::is_some);
-        let Some(node) = map.node_of(disk).filter(|_| !there) else {
+        let skip_slot = shards.get(usize::from(slot)).is_none_or(Option::is_some);
+        let Some(node) = map.node_of(disk).filter(|_| !skip_slot) else {
             continue;
         };
 
@@ -289,7 +291,7 @@ async fn read_piece(
     };
 
     let reading = collect(&mut reply.body, length as usize, |_| ());
-    let late = |_| {
+    let timed_out = |_| {
         RpcError::new(
             ErrorCode::Timeout,
             format!("timed out while reading a piece from {}", target.node),
@@ -297,6 +299,6 @@ async fn read_piece(
     };
     Ok(progress::timeout(TIMEOUT, reading)
         .await
-        .map_err(late)??
+        .map_err(timed_out)??
         .concat())
 }

@@ -15,13 +15,13 @@ use crate::raft::SnapshotError;
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Number of attempts to fetch one page of a piece list.
-pub(super) const TRIES: usize = 3;
+pub(super) const LIST_ATTEMPTS: usize = 3;
 
 /// Maximum number of incomplete manifests listed in the report.
 pub(super) const MAX_INCOMPLETE_LISTED: usize = 100;
 
 /// Number of chunks after which a batch of files is written to the state.
-pub(super) const BATCH: usize = 4096;
+pub(super) const BATCH_CHUNKS: usize = 4096;
 
 /// An error from rebuilding the metadata.
 #[derive(Debug, thiserror::Error)]

@@ -17,7 +17,7 @@ const PIECES: u8 = b'p';
 /// Key prefix of the manifest blocks. An unreadable block is empty.
 const BLOCKS: u8 = b'b';
 /// Key prefix of the chunks that belong to a recovered manifest.
-const NAMED: u8 = b'n';
+const REFERENCED: u8 = b'n';
 
 fn key(kind: u8, chunk: PoolChunk) -> Vec<u8> {
     [vec![kind], codec::encode(&chunk)].concat()
@@ -153,13 +153,13 @@ impl Inventory {
         Ok(self.0.freeze(&[BLOCKS])?.map(|pair| decode(&pair?.0[1..])))
     }
 
-    pub(super) fn mark_named(&self, chunk: PoolChunk) -> Result<(), StoreError> {
+    pub(super) fn mark_referenced(&self, chunk: PoolChunk) -> Result<(), StoreError> {
         self.0
-            .apply(&Changes::from([(key(NAMED, chunk), Some(Vec::new()))]))
+            .apply(&Changes::from([(key(REFERENCED, chunk), Some(Vec::new()))]))
     }
 
-    pub(super) fn is_named(&self, chunk: PoolChunk) -> Result<bool, StoreError> {
-        Ok(self.0.get(&key(NAMED, chunk))?.is_some())
+    pub(super) fn is_referenced(&self, chunk: PoolChunk) -> Result<bool, StoreError> {
+        Ok(self.0.get(&key(REFERENCED, chunk))?.is_some())
     }
 
     /// Returns the database's first error. Call it after lookups from callbacks that cannot return an error.

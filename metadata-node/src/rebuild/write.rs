@@ -13,7 +13,7 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, FileId, PoolId, Topology};
 use wmall_state::{FoundFile, Holders, Shards, State};
 
-use super::found::{BATCH, MAX_INCOMPLETE_LISTED, RebuildError, Rebuilt};
+use super::found::{BATCH_CHUNKS, MAX_INCOMPLETE_LISTED, RebuildError, Rebuilt};
 use super::inventory::{FoundChunk, Inventory};
 
 /// A write error, before the output path is attached.
@@ -23,7 +23,7 @@ pub(super) enum WriteError {
 }
 
 impl WriteError {
-    pub(super) fn at(self, out: &Path) -> RebuildError {
+    pub(super) fn with_path(self, out: &Path) -> RebuildError {
         match self {
             Self::Store(error) => error.into(),
             Self::List(source) => RebuildError::Folder {
@@ -47,7 +47,7 @@ impl From<std::io::Error> for WriteError {
 }
 
 /// Writes recovered files to the state in batches, and one line per file to the file list.
-pub(super) struct Writer<'a> {
+pub(super) struct RecoveredFileWriter<'a> {
     pub(super) state: &'a State,
     pub(super) found: &'a Inventory,
     pub(super) map: &'a Topology,
@@ -61,7 +61,7 @@ pub(super) struct Writer<'a> {
     pub(super) list: BufWriter<File>,
 }
 
-impl Writer<'_> {
+impl RecoveredFileWriter<'_> {
     /// Adds a recovered file to the state. `how` is the recovery method, for the file list.
     fn add(
         &mut self,
@@ -96,7 +96,7 @@ impl Writer<'_> {
         if has_moved {
             self.state.adopt_moved(
                 file,
-                &self.pools_left(&id, chunks)?,
+                &self.vacated_pools(&id, chunks)?,
                 pins,
                 self.map,
                 &self.holders,
@@ -106,7 +106,7 @@ impl Writer<'_> {
             self.files.push(file);
         }
 
-        if self.holders.len() >= BATCH {
+        if self.holders.len() >= BATCH_CHUNKS {
             self.flush()
         } else {
             Ok(())
@@ -114,7 +114,11 @@ impl Writer<'_> {
     }
 
     /// Returns the pools that list the file but no longer hold all of its chunks.
-    fn pools_left(&self, file: &FileId, chunks: &[FoundChunk]) -> Result<Vec<PoolId>, StoreError> {
+    fn vacated_pools(
+        &self,
+        file: &FileId,
+        chunks: &[FoundChunk],
+    ) -> Result<Vec<PoolId>, StoreError> {
         let mut left = Vec::new();
         for pool in self.state.pools_of(file)? {
             for found in chunks {
@@ -166,12 +170,12 @@ impl Writer<'_> {
             chunk: *chunk,
         };
 
-        let made = match self.found.block(root)? {
+        let decoded = match self.found.block(root)? {
             Some(Block::Part(_)) => return Ok(()),
             block => block
                 .map(|block| Manifest::from_root(&block, |id| self.found.block(key(id)).ok()?)),
         };
-        let manifest = match made {
+        let manifest = match decoded {
             // User data that only looks like a root block.
             Some(Err(_)) => return Ok(()),
             Some(Ok(Some(manifest))) if manifest.block_ids().last() == Some(&root.chunk) => {
@@ -213,7 +217,7 @@ impl Writer<'_> {
         report.files_by_manifest += 1;
         chunks
             .iter()
-            .try_for_each(|found| self.found.mark_named(found.key))?;
+            .try_for_each(|found| self.found.mark_referenced(found.key))?;
         self.add(pool, manifest, &chunks, "manifest")
     }
 
@@ -244,12 +248,12 @@ impl Writer<'_> {
                 continue;
             }
 
-            if self.found.is_named(found.key)? {
+            if self.found.is_referenced(found.key)? {
                 if (1..=DEFAULT_CHUNK_SIZE).contains(&length) {
                     derived.push((pool, chunk, length));
                     report.derived += 1;
                 }
-                if derived.len() >= BATCH {
+                if derived.len() >= BATCH_CHUNKS {
                     self.state.adopt_derived(&std::mem::take(&mut derived))?;
                 }
                 continue;

@@ -94,13 +94,13 @@ fn entries(first: &[u64]) -> Vec<openraft::Entry<TypeConfig>> {
 }
 
 /// Initialises an empty data directory.
-fn found(config: &Config) {
+fn init_data_dir(config: &Config) {
     crate::init::found(config).unwrap();
 }
 
 /// Creates a data directory with the given log and applies the first `applied` entries.
-async fn make(config: &Config, entries: Vec<openraft::Entry<TypeConfig>>, applied: usize) {
-    found(config);
+async fn create_member(config: &Config, entries: Vec<openraft::Entry<TypeConfig>>, applied: usize) {
+    init_data_dir(config);
     let folder = &config.raw.data_dir;
     let mut log = LogStore::open(&folder.join("raft"), CLUSTER, config.id, "metadata-1").unwrap();
     log.save_vote(&Vote::new(4, 3)).await.unwrap();
@@ -161,21 +161,21 @@ async fn assert_recovered(config: &Config) {
 }
 
 #[tokio::test]
-async fn recovery_applies_the_whole_log_and_keeps_the_old_directory() {
+async fn recovery_applies_log_and_keeps_old_directory() {
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
-    make(&config, entries(&[1, 2, 3]), 4).await;
+    create_member(&config, entries(&[1, 2, 3]), 4).await;
 
     let survivor = open(&config).await.unwrap();
     let standing = survivor.standing().clone();
-    let told = (
+    let positions = (
         standing.applied,
         standing.last,
         standing.past_applied,
         standing.last_term,
         standing.term,
     );
-    assert_eq!(told, (3, LAST, LAST - 3, 2, 4));
+    assert_eq!(positions, (3, LAST, LAST - 3, 2, 4));
     assert_eq!(
         standing
             .members
@@ -215,10 +215,10 @@ async fn recovery_applies_the_whole_log_and_keeps_the_old_directory() {
 }
 
 #[tokio::test]
-async fn a_snapshot_of_a_stopped_member_has_all_of_its_log_and_changes_nothing() {
+async fn offline_snapshot_covers_log_and_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
-    make(&config, entries(&[1, 2, 3]), 2).await;
+    create_member(&config, entries(&[1, 2, 3]), 2).await;
 
     let out = folder.path().join("saved.snap");
     let summary = open(&config).await.unwrap().save(&out).await.unwrap();
@@ -246,10 +246,10 @@ async fn a_snapshot_of_a_stopped_member_has_all_of_its_log_and_changes_nothing()
 /// A crash between any two steps leaves either the old or the new directory in place, and a second run
 /// reaches the same result.
 #[tokio::test]
-async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
+async fn crash_leaves_old_or_new_directory_in_place() {
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
-    make(&config, entries(&[1, 2, 3]), 4).await;
+    create_member(&config, entries(&[1, 2, 3]), 4).await;
     let standing = open(&config).await.unwrap().standing().clone();
     let building = folder.path().join("data.recovering");
 
@@ -261,7 +261,7 @@ async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
 
     // Crash after the first step, and after the second.
     let mut survivor = open(&config).await.unwrap();
-    let own = survivor.alone().unwrap();
+    let own = survivor.own_member_entry().unwrap();
     survivor.build_recovered_dir(&building, own).await.unwrap();
     drop(survivor);
     let mut new = config.clone();
@@ -281,7 +281,7 @@ async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
 }
 
 #[tokio::test]
-async fn a_folder_that_is_no_survivor_s_is_refused_and_left_as_it_was() {
+async fn unusable_directory_is_rejected_unchanged() {
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     assert!(matches!(
@@ -289,7 +289,7 @@ async fn a_folder_that_is_no_survivor_s_is_refused_and_left_as_it_was() {
         Err(SurvivorError::NotInitialised(_))
     ));
 
-    found(&config);
+    init_data_dir(&config);
     assert!(matches!(
         open(&config).await,
         Err(SurvivorError::NeverTookPart(_))
@@ -305,7 +305,7 @@ async fn a_folder_that_is_no_survivor_s_is_refused_and_left_as_it_was() {
     // The member's own log shows that it was removed.
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
-    make(&config, entries(&[2, 3, 4]), 4).await;
+    create_member(&config, entries(&[2, 3, 4]), 4).await;
     let stranger = open(&config).await.unwrap();
     assert!(matches!(
         stranger.recover().await,
@@ -316,7 +316,7 @@ async fn a_folder_that_is_no_survivor_s_is_refused_and_left_as_it_was() {
     // The first entries of the log are missing, and no snapshot covers them.
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
-    make(&config, entries(&[1, 2, 3]).split_off(5), 0).await;
+    create_member(&config, entries(&[1, 2, 3]).split_off(5), 0).await;
     assert!(matches!(
         open(&config).await,
         Err(SurvivorError::Hole { entry: 0 })
@@ -325,12 +325,12 @@ async fn a_folder_that_is_no_survivor_s_is_refused_and_left_as_it_was() {
 
 /// As in openraft, the last membership in the log applies even if it may be uncommitted.
 #[tokio::test]
-async fn the_last_membership_in_the_log_counts() {
+async fn last_membership_in_log_applies() {
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     let mut all = entries(&[1, 2, 3]);
     all[LAST as usize] = entry(LAST, EntryPayload::Membership(voters(&[1, 4, 5])));
-    make(&config, all, 4).await;
+    create_member(&config, all, 4).await;
 
     let survivor = open(&config).await.unwrap();
     let ids: Vec<u64> = survivor.standing().members.iter().map(|m| m.id).collect();
@@ -340,7 +340,7 @@ async fn the_last_membership_in_the_log_counts() {
     let config = config_in(folder.path());
     let mut all = entries(&[1, 2, 3]);
     all[LAST as usize] = entry(LAST, EntryPayload::Membership(voters(&[1])));
-    make(&config, all, 4).await;
+    create_member(&config, all, 4).await;
     assert!(matches!(
         open(&config).await.unwrap().may_recover(),
         Err(RecoverError::Alone(_))

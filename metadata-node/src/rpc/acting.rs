@@ -11,13 +11,13 @@ use wmall_state::command::Command;
 use wmall_transport::Peer;
 
 use super::authorize::authorize;
-use super::caller::{Caller, Via};
+use super::caller::{Caller, Credential};
 use super::{Service, store_failed};
 
 impl Service {
     /// Decodes the request inside an `ActFor`, and identifies the caller on whose behalf the
     /// gateway sent it.
-    pub(super) async fn unwrap(
+    pub(super) async fn unwrap_act_for(
         &self,
         gateway: Peer,
         key: Option<KeyId>,
@@ -42,7 +42,7 @@ impl Service {
             }
             (Read, _) => {}
             (Administer | Commit | Name | Resolve | Store | StoreVersion | WriteBatch, _) => {
-                self.must_lead()?
+                self.require_leader()?
             }
             (kind, _) => {
                 let reason = format!("{} cannot be called for an access key", kind.as_str());
@@ -58,7 +58,7 @@ impl Service {
             return Ok((
                 Caller {
                     peer,
-                    via: Via::Anonymous,
+                    via: Credential::Anonymous,
                 },
                 request,
             ));
@@ -68,7 +68,7 @@ impl Service {
         Ok((
             Caller {
                 peer: Peer { node: user, ..peer },
-                via: Via::Key(id, scopes),
+                via: Credential::Key(id, scopes),
             },
             request,
         ))
@@ -80,7 +80,7 @@ impl Service {
         name: &NodeName,
         report: Option<GatewayReport>,
     ) -> Result<Response, RpcError> {
-        self.must_lead()?;
+        self.require_leader()?;
         self.state.check_gateways()?;
 
         let known = self.state.gateways().map_err(|e| store_failed(&e))?;
@@ -101,13 +101,13 @@ impl Service {
         name: &NodeName,
         traffic: Traffic,
     ) -> Result<Response, RpcError> {
-        self.must_lead()?;
+        self.require_leader()?;
         self.status.gateways.record_traffic(name, traffic);
         Ok(Response::Done)
     }
 
     pub(super) fn gateways(&self) -> Result<Response, RpcError> {
-        self.must_lead()?;
+        self.require_leader()?;
         self.status
             .gateways()
             .map(Response::Gateways)
@@ -141,9 +141,9 @@ impl Service {
 
     pub(super) fn scopes(&self, Caller { peer, via }: &Caller) -> Result<Vec<Scope>, RpcError> {
         match via {
-            Via::Certificate => self.state.scopes(&peer.node).map_err(|e| store_failed(&e)),
-            Via::Key(_, scopes) => Ok(scopes.clone()),
-            Via::Anonymous => Ok(Vec::new()),
+            Credential::Certificate => self.state.scopes(&peer.node).map_err(|e| store_failed(&e)),
+            Credential::Key(_, scopes) => Ok(scopes.clone()),
+            Credential::Anonymous => Ok(Vec::new()),
         }
     }
 
@@ -171,11 +171,13 @@ impl Service {
         );
 
         match via {
-            Via::Key(..) | Via::Anonymous if is_follow_up || self.has_right(caller, request)? => {
+            Credential::Key(..) | Credential::Anonymous
+                if is_follow_up || self.has_right(caller, request)? =>
+            {
                 Ok(())
             }
-            Via::Anonymous => Err(denied),
-            Via::Certificate | Via::Key(..) => {
+            Credential::Anonymous => Err(denied),
+            Credential::Certificate | Credential::Key(..) => {
                 Err(self.record_denial(peer, request.kind(), denied))
             }
         }

@@ -41,7 +41,7 @@ impl Service {
                 return Ok(Response::Done);
             }
             if !own {
-                self.members.check_free(member)?;
+                self.members.check_address_is_free(member)?;
             }
         }
 
@@ -49,7 +49,7 @@ impl Service {
         // is retried until it succeeds, so it is only logged, not audited.
         if !own {
             self.proposer
-                .propose_act(None, by, Command::Note { act })
+                .propose_audited(None, by, Command::Note { act })
                 .await?;
         }
         self.members.change(command).await
@@ -61,7 +61,7 @@ impl Service {
         by: Actor,
         command: UserCommand,
     ) -> Result<Response, RpcError> {
-        self.must_lead()?;
+        self.require_leader()?;
         if let UserCommand::CreateToken { role, .. }
         | UserCommand::Revoke {
             role: Some(role), ..
@@ -208,7 +208,9 @@ impl Service {
             UserCommand::Operate(operation) => self.operate(operation).await?,
         };
 
-        self.proposer.propose_act(Some(request), by, command).await
+        self.proposer
+            .propose_audited(Some(request), by, command)
+            .await
     }
 }
 

@@ -14,7 +14,7 @@ use wmall_proto::sharing::Document;
 use wmall_proto::{BucketName, ErrorCode, Role, RpcError};
 
 /// The permission that a request requires.
-enum Need<'a> {
+enum Requirement<'a> {
     /// Nothing beyond the caller's role.
     Role,
     /// A scope with at least this access, on any bucket.
@@ -37,28 +37,28 @@ pub(crate) fn authorize(
         return Ok(());
     }
 
-    let need = need_of(request);
+    let need = requirement_of(request);
     let hint = match need {
-        Need::Viewer | Need::Operator => {
+        Requirement::Viewer | Requirement::Operator => {
             "ask an operator, or use such a configuration with --config"
         }
         _ => "an operator can grant scopes: `wmall user set NAME SCOPE…`",
     };
 
     let (allowed, what) = match need {
-        Need::Role => return Ok(()),
-        Need::Viewer if role == Role::Viewer => return Ok(()),
-        Need::Viewer => (false, "an operator's or a viewer's certificate".to_string()),
+        Requirement::Role => return Ok(()),
+        Requirement::Viewer if role == Role::Viewer => return Ok(()),
+        Requirement::Viewer => (false, "an operator's or a viewer's certificate".to_string()),
         _ if role == Role::Viewer => {
             let reason = "a viewer can see the cluster's status, but not its files or users";
             return Err(RpcError::new(ErrorCode::Denied, reason).hint("ask an operator"));
         }
-        Need::Operator => (false, "an operator's certificate".to_string()),
-        Need::Some(access) => (
+        Requirement::Operator => (false, "an operator's certificate".to_string()),
+        Requirement::Some(access) => (
             scopes()?.iter().any(|s| s.access >= access),
             format!("a scope such as BUCKET:{}", access.as_str()),
         ),
-        Need::Bucket(bucket, access) => {
+        Requirement::Bucket(bucket, access) => {
             let wanted = Scope {
                 bucket: bucket.cloned(),
                 access,
@@ -76,21 +76,23 @@ pub(crate) fn authorize(
     Err(RpcError::new(ErrorCode::Denied, format!("this request requires {what}")).hint(hint))
 }
 
-fn need_of(request: &MetadataRequest) -> Need<'_> {
+fn requirement_of(request: &MetadataRequest) -> Requirement<'_> {
     match request {
-        MetadataRequest::Read { query, .. } => of_query(query),
+        MetadataRequest::Read { query, .. } => query_requirement(query),
         MetadataRequest::Commit { commit, .. }
         | MetadataRequest::Store { commit, .. }
         | MetadataRequest::StoreVersion { commit, .. } => match commit {
-            CommitRequest::Part { bucket, .. } => Need::Bucket(bucket.as_ref(), Access::Write),
+            CommitRequest::Part { bucket, .. } => {
+                Requirement::Bucket(bucket.as_ref(), Access::Write)
+            }
             CommitRequest::File { object, .. } => {
-                Need::Bucket(object.as_ref().map(|(bucket, _)| bucket), Access::Write)
+                Requirement::Bucket(object.as_ref().map(|(bucket, _)| bucket), Access::Write)
             }
         },
-        MetadataRequest::Name { command, .. } => of_name(command),
-        MetadataRequest::Administer { command, .. } => of_command(command),
+        MetadataRequest::Name { command, .. } => name_command_requirement(command),
+        MetadataRequest::Administer { command, .. } => user_command_requirement(command),
         // Each item of a batch is authorised as the equivalent single call.
-        MetadataRequest::WriteBatch(_) | MetadataRequest::Resolve(_) => Need::Role,
+        MetadataRequest::WriteBatch(_) | MetadataRequest::Resolve(_) => Requirement::Role,
         // The role table alone governs these requests.
         MetadataRequest::Raft(_)
         | MetadataRequest::ActFor { .. }
@@ -120,17 +122,17 @@ fn need_of(request: &MetadataRequest) -> Need<'_> {
         | MetadataRequest::CheckRange(_)
         | MetadataRequest::OpenDashboard
         | MetadataRequest::Report
-        | MetadataRequest::ChangeSetting { .. } => Need::Role,
+        | MetadataRequest::ChangeSetting { .. } => Requirement::Role,
     }
 }
 
-fn of_query(query: &Query) -> Need<'_> {
+fn query_requirement(query: &Query) -> Requirement<'_> {
     match query {
         Query::File { .. } | Query::Chunk(_) | Query::Grades(GradesOf::File { .. }) => {
-            Need::Some(Access::Read)
+            Requirement::Some(Access::Read)
         }
-        Query::Grant { .. } | Query::Salvage { .. } => Need::Some(Access::Read),
-        Query::Known { .. } => Need::Some(Access::Write),
+        Query::Grant { .. } | Query::Salvage { .. } => Requirement::Some(Access::Read),
+        Query::Known { .. } => Requirement::Some(Access::Write),
         Query::Drain(_)
         | Query::Jobs
         | Query::Holdings
@@ -142,27 +144,31 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::CapacityPlan(_)
         | Query::Insight(InsightQuery::Plan(_) | InsightQuery::History)
         | Query::Events { .. }
-        | Query::AllEvents { .. } => Need::Viewer,
+        | Query::AllEvents { .. } => Requirement::Viewer,
         Query::AccessHeld
         | Query::Upkeep
         | Query::Traffic
-        | Query::Insight(InsightQuery::Work | InsightQuery::Usage) => Need::Role,
+        | Query::Insight(InsightQuery::Work | InsightQuery::Usage) => Requirement::Role,
         Query::Inspect { versions, .. } => match &versions[..] {
-            [only] => Need::Bucket(Some(&only.bucket), Access::Read),
+            [only] => Requirement::Bucket(Some(&only.bucket), Access::Read),
             // The handler authorises each version separately.
-            _ => Need::Role,
+            _ => Requirement::Role,
         },
         Query::Versions(listing) | Query::VersionRecords(listing) => {
-            Need::Bucket(Some(&listing.bucket), Access::Read)
+            Requirement::Bucket(Some(&listing.bucket), Access::Read)
         }
-        Query::Permits(bucket, _, permission) => Need::Bucket(Some(bucket), permission.access()),
+        Query::Permits(bucket, _, permission) => {
+            Requirement::Bucket(Some(bucket), permission.access())
+        }
         Query::Sharing(bucket)
         | Query::RulePlan(bucket, ..)
-        | Query::Document(bucket, Document::Policy) => Need::Bucket(Some(bucket), Access::Admin),
+        | Query::Document(bucket, Document::Policy) => {
+            Requirement::Bucket(Some(bucket), Access::Admin)
+        }
         Query::DryRun(_)
         | Query::MovePlan(..)
         | Query::ImportedKeys(_)
-        | Query::RemovedFiles(_) => Need::Operator,
+        | Query::RemovedFiles(_) => Requirement::Operator,
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }
         | Query::Delimited { bucket, .. }
@@ -178,19 +184,19 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Document(bucket, _)
         | Query::PartFile(bucket, ..)
         | Query::Keyring(bucket)
-        | Query::Bucket(bucket) => Need::Bucket(Some(bucket), Access::Read),
-        Query::Buckets { .. } => Need::Bucket(None, Access::Read),
+        | Query::Bucket(bucket) => Requirement::Bucket(Some(bucket), Access::Read),
+        Query::Buckets { .. } => Requirement::Bucket(None, Access::Read),
         Query::Tokens
         | Query::GatewayTokens
         | Query::Keys(_)
         | Query::Users { .. }
-        | Query::Audit { .. } => Need::Operator,
+        | Query::Audit { .. } => Requirement::Operator,
     }
 }
 
-fn of_name(command: &NameCommand) -> Need<'_> {
+fn name_command_requirement(command: &NameCommand) -> Requirement<'_> {
     let bucket = match command {
-        NameCommand::Import { .. } => return Need::Operator,
+        NameCommand::Import { .. } => return Requirement::Operator,
         NameCommand::Remove { bucket, .. }
         | NameCommand::Restore { bucket, .. }
         | NameCommand::BeginMultipart(bucket, ..)
@@ -199,7 +205,7 @@ fn of_name(command: &NameCommand) -> Need<'_> {
         NameCommand::Version(version, _) => Some(&version.bucket),
         NameCommand::Unpin { .. } | NameCommand::Repin(_) => None,
     };
-    Need::Bucket(
+    Requirement::Bucket(
         bucket,
         if command.is_for_good() {
             Access::Admin
@@ -209,22 +215,22 @@ fn of_name(command: &NameCommand) -> Need<'_> {
     )
 }
 
-fn of_command(command: &UserCommand) -> Need<'_> {
+fn user_command_requirement(command: &UserCommand) -> Requirement<'_> {
     match command {
         UserCommand::ChangeBucket { name, .. }
         | UserCommand::RemoveBucket { name, .. }
         | UserCommand::SetKeyring { bucket: name, .. }
         | UserCommand::Configure(name, _)
-        | UserCommand::SetPublic(name, _) => Need::Bucket(Some(name), Access::Admin),
+        | UserCommand::SetPublic(name, _) => Requirement::Bucket(Some(name), Access::Admin),
         UserCommand::Upkeep(
             UpkeepCommand::SetRule(name, _)
             | UpkeepCommand::RemoveRule(name, _)
             | UpkeepCommand::ReportMirror(name, _, None),
-        ) => Need::Bucket(Some(name), Access::Admin),
+        ) => Requirement::Bucket(Some(name), Access::Admin),
         UserCommand::Upkeep(UpkeepCommand::ReportMirror(name, ..)) => {
-            Need::Bucket(Some(name), Access::Read)
+            Requirement::Bucket(Some(name), Access::Read)
         }
-        UserCommand::CreateBucket { .. } => Need::Bucket(None, Access::Admin),
+        UserCommand::CreateBucket { .. } => Requirement::Bucket(None, Access::Admin),
         UserCommand::CreatePool { .. }
         | UserCommand::AllowDeletion { .. }
         | UserCommand::CreateToken { .. }
@@ -237,7 +243,7 @@ fn of_command(command: &UserCommand) -> Need<'_> {
         | UserCommand::ImportKey { .. }
         | UserCommand::Upkeep(UpkeepCommand::StartMove(..) | UpkeepCommand::RemovePool(_))
         | UserCommand::SetGrants(_)
-        | UserCommand::Operate(_) => Need::Operator,
+        | UserCommand::Operate(_) => Requirement::Operator,
     }
 }
 
@@ -247,7 +253,7 @@ mod tests {
     use wmall_proto::rpc::Condition;
     use wmall_proto::{FileId, RequestId};
 
-    fn check(role: Role, scopes: &[&str], request: &MetadataRequest) -> bool {
+    fn is_allowed(role: Role, scopes: &[&str], request: &MetadataRequest) -> bool {
         let scopes = scopes.iter().map(|s| s.parse().unwrap()).collect();
         authorize(role, request, || Ok(scopes)).is_ok()
     }
@@ -260,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn each_act_takes_a_scope_of_its_own_bucket() {
+    fn requests_need_a_scope_on_their_bucket() {
         let bucket = "b".parse::<BucketName>().unwrap();
         let name = "n".parse().unwrap();
         let request = RequestId([0; 16]);
@@ -343,40 +349,45 @@ mod tests {
         ];
 
         for (scopes, expected) in table {
-            let found = requests.each_ref().map(|r| check(Role::Client, scopes, r));
+            let found = requests
+                .each_ref()
+                .map(|r| is_allowed(Role::Client, scopes, r));
             assert_eq!(found, expected, "{scopes:?}");
             assert_eq!(
                 requests
                     .each_ref()
-                    .map(|r| check(Role::Validator, scopes, r)),
+                    .map(|r| is_allowed(Role::Validator, scopes, r)),
                 expected,
                 "{scopes:?}"
             );
         }
 
         assert_eq!(
-            requests.each_ref().map(|r| check(Role::Admin, &[], r)),
+            requests.each_ref().map(|r| is_allowed(Role::Admin, &[], r)),
             [true; 8]
         );
         assert_eq!(
             requests
                 .each_ref()
-                .map(|r| check(Role::Viewer, &["*:admin"], r)),
+                .map(|r| is_allowed(Role::Viewer, &["*:admin"], r)),
             [false; 8]
         );
 
-        let seen = [
+        let viewer_requests = [
             read(Query::Jobs),
             read(Query::Layout),
             MetadataRequest::Status,
         ];
         assert_eq!(
-            seen.each_ref().map(|r| check(Role::Viewer, &[], r)),
+            viewer_requests
+                .each_ref()
+                .map(|r| is_allowed(Role::Viewer, &[], r)),
             [true; 3]
         );
         assert_eq!(
-            seen.each_ref()
-                .map(|r| check(Role::Client, &["*:admin"], r)),
+            viewer_requests
+                .each_ref()
+                .map(|r| is_allowed(Role::Client, &["*:admin"], r)),
             [false, false, true]
         );
     }

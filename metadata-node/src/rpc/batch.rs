@@ -20,7 +20,7 @@ impl Service {
         writes: Vec<Write>,
     ) -> Result<Response, RpcError> {
         check_limit("items", writes.len(), MAX_METADATA_ITEMS)?;
-        self.must_lead()?;
+        self.require_leader()?;
         self.state.check_batches()?;
 
         Ok(Response::Written(
@@ -31,11 +31,11 @@ impl Service {
     async fn write(&self, caller: &Caller, write: Write) -> Result<Written, RpcError> {
         let request = write.into_request()?;
         self.authorize(caller, &request)?;
-        self.change(caller, request).await?.try_into()
+        self.serve_write(caller, request).await?.try_into()
     }
 
     /// Serves a commit or a name command that has been authorised.
-    pub(super) async fn change(
+    pub(super) async fn serve_write(
         &self,
         caller: &Caller,
         request: MetadataRequest,
@@ -62,7 +62,8 @@ impl Service {
                     .await
             }
             MetadataRequest::Name { request, command } => {
-                self.name(request, caller.actor(), command).await
+                self.propose_name_command(request, caller.actor(), command)
+                    .await
             }
             _ => Err(RpcError::internal(
                 "a write is neither a commit nor a name command",

@@ -9,11 +9,11 @@ use wmall_transport::Peer;
 pub(super) struct Caller {
     /// The peer, or for an access key the peer with the role and name of the key's user.
     pub(super) peer: Peer,
-    pub(super) via: Via,
+    pub(super) via: Credential,
 }
 
 /// How the caller authenticated.
-pub(super) enum Via {
+pub(super) enum Credential {
     Certificate,
     Key(KeyId, Vec<Scope>),
     Anonymous,
@@ -23,7 +23,7 @@ impl Caller {
     pub(super) fn direct(peer: Peer) -> Self {
         Self {
             peer,
-            via: Via::Certificate,
+            via: Credential::Certificate,
         }
     }
 
@@ -33,6 +33,6 @@ impl Caller {
 
     /// Returns the user of an access key.
     pub(super) fn key_user(&self) -> Option<&NodeName> {
-        matches!(self.via, Via::Key(..)).then_some(&self.peer.node)
+        matches!(self.via, Credential::Key(..)).then_some(&self.peer.node)
     }
 }

@@ -18,7 +18,7 @@ use wmall_proto::{
 use wmall_state::command::{Command, FetchedPiece};
 
 use super::caller::Caller;
-use crate::rpc::{Service, bounded};
+use crate::rpc::{Service, check_list_length};
 
 /// Number of chunks whose receipts are verified before yielding to other tasks.
 const CHUNKS_PER_YIELD: usize = 16;
@@ -33,7 +33,7 @@ impl Service {
         annotation: Option<(Purpose, Attributes)>,
         properties: Option<Box<Properties>>,
     ) -> Result<Response, RpcError> {
-        self.must_lead()?;
+        self.require_leader()?;
 
         let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
         let is_repair = matches!(annotation, Some((Purpose::Repair, _)));
@@ -60,7 +60,7 @@ impl Service {
 
         let topology = self.state.topology();
         if let Err(error) = self.check_commit(&topology, &mut commit).await {
-            return Err(self.confirmed(&topology, error).await);
+            return Err(self.confirm_error(&topology, error).await);
         }
 
         let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = &commit;
@@ -103,7 +103,7 @@ impl Service {
     /// Confirms an error that was derived from `topology`, at the cost of a read-index round: a deposed
     /// leader that does not know it yet may have a stale cluster map. Returns `error` if the map is current,
     /// and a retryable error otherwise.
-    async fn confirmed(&self, topology: &Topology, error: RpcError) -> RpcError {
+    async fn confirm_error(&self, topology: &Topology, error: RpcError) -> RpcError {
         match self.reads.wait().await {
             Err(no_leader) => no_leader,
             Ok(()) if self.state.topology().version == topology.version => error,
@@ -120,7 +120,7 @@ impl Service {
         topology: &Topology,
         commit: &mut CommitRequest,
     ) -> Result<(), RpcError> {
-        drop_void_receipts(topology, commit);
+        drop_stale_receipts(topology, commit);
         let (upload, pool, chunks) = match commit {
             CommitRequest::Part {
                 upload,
@@ -175,11 +175,11 @@ impl Service {
         } else {
             0
         };
-        let odd = |c: &&mut ChunkCommit| {
+        let has_wrong_digest_count = |c: &&mut ChunkCommit| {
             let wanted = if c.receipts.is_empty() { 0 } else { width };
             c.digests.len() != wanted
         };
-        if let Some(chunk) = chunks.iter_mut().find(odd) {
+        if let Some(chunk) = chunks.iter_mut().find(has_wrong_digest_count) {
             let reason = format!(
                 "chunk {} has the wrong number of shard digests ({})",
                 chunk.id,
@@ -188,9 +188,9 @@ impl Service {
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
 
-        for few in chunks.chunks_mut(CHUNKS_PER_YIELD) {
-            for chunk in few {
-                self.verify_receipts(topology, upload, (pool, scheme), chunk)?;
+        for group in chunks.chunks_mut(CHUNKS_PER_YIELD) {
+            for chunk in group {
+                self.verify_receipts(topology, upload, pool, scheme, chunk)?;
             }
             // Yield to other tasks: with three replicas, a full part carries about 12,000 signatures.
             tokio::task::yield_now().await;
@@ -204,11 +204,12 @@ impl Service {
         &self,
         topology: &Topology,
         upload: UploadId,
-        (pool, scheme): (PoolId, Scheme),
+        pool: PoolId,
+        scheme: Scheme,
         chunk: &mut ChunkCommit,
     ) -> Result<(), RpcError> {
         let mut good = Vec::with_capacity(chunk.receipts.len());
-        let mut last = None;
+        let mut last_error = None;
         for proof in &chunk.receipts {
             let signed = chunk.receipt(proof, upload, (pool, scheme));
             let unknown = || {
@@ -222,13 +223,13 @@ impl Service {
                 .and_then(|signed| self.verify_receipt(topology, &signed))
             {
                 Ok(()) => good.push(proof.clone()),
-                Err(error) => last = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
 
         // One disk's bad receipt does not invalidate the others. But reject a chunk with no valid receipt: it
         // would turn into a claim that the chunk is already stored, which the client did not make.
-        if let Some(error) = last {
+        if let Some(error) = last_error {
             if good.is_empty() {
                 return Err(error);
             }
@@ -261,14 +262,14 @@ impl Service {
         clean: Vec<(PoolId, PgId)>,
         as_of: u64,
     ) -> Result<Response, RpcError> {
-        self.must_lead()?;
-        bounded(receipts.len())?;
-        bounded(clean.len() / 16)?;
+        self.require_leader()?;
+        check_list_length(receipts.len())?;
+        check_list_length(clean.len() / 16)?;
 
         let topology = self.state.topology();
-        let (incarnation, pieces) = match self.fetched(&topology, disk, &receipts) {
+        let (incarnation, pieces) = match self.verify_fetched_pieces(&topology, disk, &receipts) {
             Ok(fetched) => fetched,
-            Err(error) => return Err(self.confirmed(&topology, error).await),
+            Err(error) => return Err(self.confirm_error(&topology, error).await),
         };
 
         let command = Command::CloseTickets {
@@ -283,7 +284,7 @@ impl Service {
 
     /// Verifies the receipts with which a disk closes repair tickets. Returns the disk's incarnation and the
     /// pieces that they cover.
-    fn fetched(
+    fn verify_fetched_pieces(
         &self,
         topology: &Topology,
         disk: DiskId,
@@ -325,7 +326,7 @@ impl Service {
 
 /// Drops receipts from an earlier incarnation of a disk. They prove nothing and would not verify under its
 /// current key.
-fn drop_void_receipts(topology: &Topology, commit: &mut CommitRequest) {
+fn drop_stale_receipts(topology: &Topology, commit: &mut CommitRequest) {
     let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = commit;
     for chunk in chunks {
         chunk.receipts.retain(|r| {

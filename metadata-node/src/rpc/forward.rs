@@ -16,7 +16,7 @@ use crate::raft::{is_leader, leader};
 use crate::types::target;
 
 /// Limits on forwarded calls in flight. They share one connection, which has 512 streams.
-pub(crate) const FORWARDED: Bounds = Bounds {
+pub(crate) const FORWARDING_LIMITS: Bounds = Bounds {
     room: 384,
     most: 256,
     kept: 96,
@@ -28,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(11);
 
 /// A call, with the caller's certificate and the follower's vote.
 #[derive(Encode, Decode)]
-struct Forwarded {
+struct ForwardedCall {
     role: Role,
     node: NodeName,
     map_version: u64,
@@ -52,7 +52,7 @@ impl Service {
 
         let leader = leader(&self.raft)?;
         let target = target(&leader)?;
-        let _place = self
+        let _permit = self
             .forwarded
             .try_take(Arc::new(peer.actor()), peer.role.is_privileged(), 1)
             .ok()?;
@@ -67,7 +67,7 @@ impl Service {
             ..
         } = peer.clone();
         let vote = self.peers.vote();
-        let forwarded = Forwarded {
+        let forwarded = ForwardedCall {
             role,
             node,
             map_version,
@@ -79,7 +79,7 @@ impl Service {
         };
         let call = MetadataRequest::Raft(
             self.peers
-                .address(&leader, RaftRequest::Forward(codec::encode(&forwarded))),
+                .wrap_request(&leader, RaftRequest::Forward(codec::encode(&forwarded))),
         )
         .into();
 
@@ -119,7 +119,7 @@ impl Service {
 
         let malformed =
             |error: codec::CodecError| RpcError::new(ErrorCode::BadRequest, error.to_string());
-        let Forwarded {
+        let ForwardedCall {
             role,
             node,
             map_version,
@@ -153,7 +153,7 @@ impl Service {
             member: call.from,
             vote,
         }
-        .confirms(self.serve_here(peer, request))
+        .scope(self.serve_here(peer, request))
         .await
     }
 }

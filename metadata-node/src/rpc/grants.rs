@@ -8,10 +8,10 @@ use wmall_proto::rpc::{Query, QueryReply, Response};
 use wmall_proto::versions::FoundVersion;
 use wmall_proto::{ChunkId, ErrorCode, FileId, Role, RpcError, codec};
 
-use super::caller::{Caller, Via};
+use super::caller::{Caller, Credential};
 use super::{Service, query_failed, store_failed};
 
-fn pages(response: &Response) -> Vec<&FilePage> {
+fn file_pages(response: &Response) -> Vec<&FilePage> {
     match response {
         Response::Read(QueryReply::File(file) | QueryReply::Object { file, .. }) => vec![file],
         Response::Read(QueryReply::Described(found)) => vec![&found.file],
@@ -51,16 +51,22 @@ impl Service {
 
     /// Adds a read grant for the first page of each file in `response`. The request must already be
     /// authorised.
-    pub(super) fn with_grants(&self, issue: (&GrantKey, &Actor), response: Response) -> Response {
-        let starts = pages(&response).into_iter().filter(|page| page.first == 0);
+    pub(super) fn with_grants(
+        &self,
+        grant_context: (&GrantKey, &Actor),
+        response: Response,
+    ) -> Response {
+        let starts = file_pages(&response)
+            .into_iter()
+            .filter(|page| page.first == 0);
         let grants = starts
-            .map(|page| self.grant(issue, page.id, &page.chunks))
+            .map(|page| self.grant(grant_context, page.id, &page.chunks))
             .collect();
         Response::Granted(codec::encode(&response), grants)
     }
 
     /// Returns whether the caller may read every file.
-    fn reads_everything(&self, caller: &Caller) -> Result<bool, RpcError> {
+    fn may_read_all_files(&self, caller: &Caller) -> Result<bool, RpcError> {
         Ok(!needs_grant(caller.peer.role)
             || self.grant_key()?.is_none()
             || self
@@ -72,7 +78,7 @@ impl Service {
     /// Returns whether the caller may commit stored chunks without receipts. Anyone else could gain access to a chunk by
     /// putting its id into a file of their own. A gateway names only chunks that its caller has sent or may read.
     pub(super) fn may_reuse_chunks(&self, caller: &Caller) -> Result<bool, RpcError> {
-        Ok(matches!(caller.via, Via::Key(..)) || self.reads_everything(caller)?)
+        Ok(matches!(caller.via, Credential::Key(..)) || self.may_read_all_files(caller)?)
     }
 
     /// Checks that the caller may read `file` by its id.
@@ -80,8 +86,13 @@ impl Service {
     /// For a gateway's caller without a scope, a lookup (`is_lookup`) finds only the current
     /// objects of public buckets. Later requests are less strict, so that a download in progress
     /// survives an overwrite.
-    fn check_file(&self, caller: &Caller, file: &FileId, is_lookup: bool) -> Result<(), RpcError> {
-        let is_of_gateway = !matches!(caller.via, Via::Certificate);
+    fn check_file_access(
+        &self,
+        caller: &Caller,
+        file: &FileId,
+        is_lookup: bool,
+    ) -> Result<(), RpcError> {
+        let is_via_gateway = !matches!(caller.via, Credential::Certificate);
         let is_open = || {
             if is_lookup {
                 self.state.is_published(file, true)
@@ -90,12 +101,12 @@ impl Service {
             }
         };
 
-        if self.reads_everything(caller)?
+        if self.may_read_all_files(caller)?
             || self
                 .state
                 .is_readable(file, &self.scopes(caller)?)
                 .map_err(|e| store_failed(&e))?
-            || is_of_gateway && is_open().map_err(|e| store_failed(&e))?
+            || is_via_gateway && is_open().map_err(|e| store_failed(&e))?
         {
             return Ok(());
         }
@@ -108,7 +119,7 @@ impl Service {
 
     /// Hides a deleted object from an access key that looks it up by its file id. S3 callers expect it to be gone.
     fn check_current(&self, caller: &Caller, file: &FilePage) -> Result<(), RpcError> {
-        let Via::Key(_, scopes) = &caller.via else {
+        let Credential::Key(_, scopes) = &caller.via else {
             return Ok(());
         };
 
@@ -132,7 +143,7 @@ impl Service {
     fn deny(&self, caller: &Caller, error: RpcError) -> RpcError {
         let error = error.hint("an operator can grant scopes: `wmall user set NAME SCOPE…`");
         match caller.via {
-            Via::Anonymous => error,
+            Credential::Anonymous => error,
             _ => self.record_denial(&caller.peer, wmall_proto::rpc::CallKind::Read, error),
         }
     }
@@ -142,7 +153,8 @@ impl Service {
     /// issued.
     pub(super) async fn read_as(
         &self,
-        (caller, issue): (&Caller, Option<(&GrantKey, &Actor)>),
+        caller: &Caller,
+        grant_context: Option<(&GrantKey, &Actor)>,
         linearizable: bool,
         query: &Query,
     ) -> Result<Response, RpcError> {
@@ -155,7 +167,7 @@ impl Service {
             self.reads.wait().await?;
         }
 
-        let grant = match (query, issue) {
+        let grant = match (query, grant_context) {
             (
                 Query::Inspect {
                     versions,
@@ -166,7 +178,7 @@ impl Service {
                 return self.inspect(caller, versions, *with_parts);
             }
             (Query::Traffic, _) => {
-                self.must_lead()?;
+                self.require_leader()?;
                 return Ok(Response::Read(QueryReply::Traffic(
                     self.status.traffic().map_err(|e| store_failed(&e))?,
                 )));
@@ -184,13 +196,13 @@ impl Service {
                     .state
                     .chunks_to_grant(file, *first)
                     .map_err(query_failed)?;
-                self.check_file(caller, file, false)?;
+                self.check_file_access(caller, file, false)?;
                 Some(self.grant(issue, *file, &chunks))
             }
             (Query::Salvage { file, chunks }, Some(issue)) => {
                 check_limit("chunks", chunks.len(), GRANT_CHUNKS as usize)?;
                 let is_validator = caller.peer.role == Role::Validator;
-                if !(self.reads_everything(caller)?
+                if !(self.may_read_all_files(caller)?
                     || is_validator && self.state.are_lost(chunks).map_err(|e| store_failed(&e))?)
                 {
                     let reason = "salvaging requires a scope on all buckets, except for a validator after a restore";
@@ -203,7 +215,7 @@ impl Service {
                 if let (Query::File { id, first }, Response::Read(QueryReply::File(page))) =
                     (query, &response)
                 {
-                    self.check_file(caller, id, *first == 0)?;
+                    self.check_file_access(caller, id, *first == 0)?;
                     self.check_current(caller, page)?;
                 }
                 return Ok(response);

@@ -5,7 +5,7 @@ use wmall_proto::{ErrorCode, RpcError};
 /// Maximum number of entries in one list of a request.
 pub(super) const MAX_LIST: usize = 8192;
 
-pub(crate) fn bounded(length: usize) -> Result<(), RpcError> {
+pub(crate) fn check_list_length(length: usize) -> Result<(), RpcError> {
     if length <= MAX_LIST {
         return Ok(());
     }

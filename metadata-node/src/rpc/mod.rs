@@ -38,8 +38,8 @@ use wmall_runtime::report::report;
 use wmall_transport::{Handler, Holder, Incoming, Peer, Room};
 
 use self::caller::Caller;
-use self::limits::bounded;
-use self::refusals::Refusals;
+use self::limits::check_list_length;
+use self::refusals::DenialLimiter;
 use crate::dashboard::Dashboard;
 use crate::insight::InsightSource;
 use crate::join::Enrollment;
@@ -48,7 +48,7 @@ use crate::raft;
 use crate::status::StatusSource;
 use crate::types::Raft;
 
-pub(crate) use forward::FORWARDED;
+pub(crate) use forward::FORWARDING_LIMITS;
 pub(crate) use signature_cache::SignatureCache;
 use wmall_state::command::Command;
 use wmall_state::{Listing, State, UnavailableDisks};
@@ -80,7 +80,7 @@ pub struct Service {
     /// `None` if no dashboard is configured.
     pub(crate) dashboard: Option<Arc<Dashboard>>,
     /// Rate limiter for recording denied requests in the audit log.
-    pub(crate) refusals: Refusals,
+    pub(crate) refusals: DenialLimiter,
     /// The calls that this member is forwarding to the leader.
     pub(crate) forwarded: Room<Holder>,
 }
@@ -143,13 +143,15 @@ impl Service {
             role: peer.role.recorded_as(),
             name: peer.node.clone(),
         };
-        let is_noted = error.code == ErrorCode::Denied && crate::raft::is_leader(&self.raft);
-        if is_noted && self.refusals.admit(&by, Instant::now()) {
+        let should_audit = error.code == ErrorCode::Denied && crate::raft::is_leader(&self.raft);
+        if should_audit && self.refusals.admit(&by, Instant::now()) {
             let act = format!("refused: {}, since {}", kind.as_str(), error.reason);
             let proposer = self.proposer.clone();
             // Do not make the caller wait. Without a quorum, the audit entry is lost.
             wmall_tasks::spawn(async move {
-                proposer.propose_act(None, by, Command::Note { act }).await
+                proposer
+                    .propose_audited(None, by, Command::Note { act })
+                    .await
             });
         }
         error
@@ -179,36 +181,41 @@ impl Service {
         let may_grant = wants_grants || matches!(request.kind(), CallKind::Read | CallKind::ActFor);
         let key = if may_grant { self.grant_key()? } else { None };
         let principal = peer.actor();
-        let issue = key.as_ref().map(|key| (key, &principal));
+        let grant_context = key.as_ref().map(|key| (key, &principal));
 
         let (caller, request) = match request {
-            MetadataRequest::ActFor { key, request } => self.unwrap(peer, key, &request).await?,
+            MetadataRequest::ActFor { key, request } => {
+                self.unwrap_act_for(peer, key, &request).await?
+            }
             request => (Caller::direct(peer), request),
         };
 
-        let response = self.answer(&caller, issue, request).await?;
-        Ok(match issue.filter(|_| wants_grants) {
+        let response = self.dispatch(&caller, grant_context, request).await?;
+        Ok(match grant_context.filter(|_| wants_grants) {
             Some(issue) => self.with_grants(issue, response),
             None => response,
         })
     }
 
     /// Authorises a request and passes it to its handler.
-    async fn answer(
+    async fn dispatch(
         &self,
         caller: &Caller,
-        issue: Option<(&GrantKey, &Actor)>,
+        grant_context: Option<(&GrantKey, &Actor)>,
         request: MetadataRequest,
     ) -> Result<Response, RpcError> {
         self.authorize(caller, &request)?;
         let peer = &caller.peer;
         match request {
-            MetadataRequest::Raft(call) => self.answer_member(call).await,
+            MetadataRequest::Raft(call) => self.handle_raft_call(call).await,
             MetadataRequest::GetTopology { known } => Ok(Response::Topology(self.topology(known))),
             MetadataRequest::Read {
                 linearizable,
                 query,
-            } => self.read_as((caller, issue), linearizable, &query).await,
+            } => {
+                self.read_as(caller, grant_context, linearizable, &query)
+                    .await
+            }
             MetadataRequest::GrantKey { linearizable } => {
                 self.current_grant_key(linearizable).await
             }
@@ -216,12 +223,12 @@ impl Service {
             MetadataRequest::Commit { .. }
             | MetadataRequest::Store { .. }
             | MetadataRequest::StoreVersion { .. }
-            | MetadataRequest::Name { .. } => self.change(caller, request).await,
+            | MetadataRequest::Name { .. } => self.serve_write(caller, request).await,
             MetadataRequest::ReportTraffic(traffic) => self.record_traffic(&peer.node, traffic),
             MetadataRequest::GatewayBeat(report) => self.gateway_beat(&peer.node, report).await,
             MetadataRequest::Gateways => self.gateways(),
             MetadataRequest::Network => self
-                .must_lead()
+                .require_leader()
                 .map(|()| Response::Network(self.status.links.latest())),
             MetadataRequest::Probe(nodes) => Ok(Response::Probed(self.endpoint.probe(nodes).await)),
             MetadataRequest::Activity => Err(RpcError::new(
@@ -253,11 +260,11 @@ impl Service {
                 "a snapshot must be streamed and cannot be sent as a single response",
             )),
             MetadataRequest::Register(registration) => {
-                own_name(peer, registration.node.as_str())?;
+                check_peer_name(peer, registration.node.as_str())?;
                 self.register(peer.actor(), registration).await
             }
             MetadataRequest::Heartbeat(heartbeat) => {
-                own_name(peer, heartbeat.node.as_str())?;
+                check_peer_name(peer, heartbeat.node.as_str())?;
                 self.heartbeat(peer.actor(), heartbeat).await
             }
             MetadataRequest::CloseTickets {
@@ -267,7 +274,7 @@ impl Service {
                 as_of,
                 epoch,
             } => {
-                self.own_disk(peer, disk)?;
+                self.check_disk_owner(peer, disk)?;
                 if epoch != self.state.counters().1.feed_epoch {
                     let reason = "the list of missing pieces predates the last metadata restore";
                     return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
@@ -283,11 +290,11 @@ impl Service {
                 exclude,
                 after,
             } => {
-                self.own_disk(peer, disk)?;
-                bounded(groups.len().max(exclude.len()))?;
+                self.check_disk_owner(peer, disk)?;
+                check_list_length(groups.len().max(exclude.len()))?;
                 self.reads.wait().await?;
 
-                let silent = self.silent(&self.state.topology());
+                let silent = self.unavailable_disks(&self.state.topology());
                 let listing = Listing {
                     groups: &groups,
                     exclude: &exclude,
@@ -298,8 +305,8 @@ impl Service {
                     .map_err(|e| store_failed(&e))
             }
             MetadataRequest::CheckCommitted { disk, chunks } => {
-                self.own_disk(peer, disk)?;
-                bounded(chunks.len())?;
+                self.check_disk_owner(peer, disk)?;
+                check_list_length(chunks.len())?;
                 self.reads.wait().await?;
 
                 let known = self
@@ -313,12 +320,12 @@ impl Service {
                 chunks,
                 doubted,
             } => {
-                self.own_disk(peer, disk)?;
-                bounded(chunks.len().max(doubted.len()))?;
+                self.check_disk_owner(peer, disk)?;
+                check_list_length(chunks.len().max(doubted.len()))?;
                 self.report_bad(peer.actor(), disk, chunks, doubted).await
             }
             MetadataRequest::CheckRange(claim) => {
-                self.own_disk(peer, claim.disk)?;
+                self.check_disk_owner(peer, claim.disk)?;
                 self.check_range(claim).await
             }
             MetadataRequest::Report => Ok(Response::Report(Box::new(report(&self.telemetry)))),
@@ -329,12 +336,12 @@ impl Service {
                 let link = self
                     .dashboard
                     .as_ref()
-                    .map(|dashboard| dashboard.link(peer.clone()));
+                    .map(|dashboard| dashboard.sign_in_link(peer.clone()));
                 Ok(Response::Dashboard(link.transpose()?))
             }
             MetadataRequest::ReportLoss { disk } => {
-                self.own_disk(peer, disk)?;
-                self.must_lead()?;
+                self.check_disk_owner(peer, disk)?;
+                self.require_leader()?;
                 self.proposer
                     .propose_for(None, peer.actor(), Command::MarkDirty(disk))
                     .await
@@ -342,11 +349,14 @@ impl Service {
         }
     }
 
-    async fn answer_member(&self, call: RaftCall) -> Result<Response, RpcError> {
+    async fn handle_raft_call(&self, call: RaftCall) -> Result<Response, RpcError> {
         let is_snapshot = matches!(call.message, RaftRequest::Snapshot(_));
         let answering = raft::answer(&self.raft, &self.peers, call);
         if is_snapshot {
-            self.backups.snapshots.reporting(Box::pin(answering)).await
+            self.backups
+                .snapshots
+                .with_progress(Box::pin(answering))
+                .await
         } else {
             answering.await
         }
@@ -365,48 +375,52 @@ impl Service {
         checked.map(Response::Range).map_err(|e| store_failed(&e))
     }
 
-    pub(crate) fn silent(&self, topology: &Topology) -> UnavailableDisks {
-        self.liveness.silent(topology, Instant::now())
+    pub(crate) fn unavailable_disks(&self, topology: &Topology) -> UnavailableDisks {
+        self.liveness.unavailable_disks(topology, Instant::now())
     }
 
     /// Proposes a command on an object or file name. Irreversible removals are recorded in the audit log.
-    async fn name(
+    async fn propose_name_command(
         &self,
         request: RequestId,
         by: Actor,
         command: NameCommand,
     ) -> Result<Response, RpcError> {
-        self.must_lead()?;
+        self.require_leader()?;
         self.state.check_name_command(&command)?;
 
-        let for_good = command.is_for_good();
+        let is_irreversible = command.is_for_good();
         let command = Command::Name(command);
-        match for_good {
-            true => self.proposer.propose_act(Some(request), by, command).await,
+        match is_irreversible {
+            true => {
+                self.proposer
+                    .propose_audited(Some(request), by, command)
+                    .await
+            }
             false => self.proposer.propose_for(Some(request), by, command).await,
         }
     }
 
     /// Fails with a redirect unless this member is the leader, so that a follower does no work on a command
     /// it cannot propose.
-    pub(crate) fn must_lead(&self) -> Result<(), RpcError> {
+    pub(crate) fn require_leader(&self) -> Result<(), RpcError> {
         if crate::raft::is_leader(&self.raft) {
             return Ok(());
         }
         Err(not_leader(crate::raft::leader(&self.raft).as_ref()))
     }
 
-    fn own_disk(&self, peer: &wmall_transport::Peer, disk: DiskId) -> Result<(), RpcError> {
+    fn check_disk_owner(&self, peer: &wmall_transport::Peer, disk: DiskId) -> Result<(), RpcError> {
         let topology = self.state.topology();
         let info = topology
             .disks
             .get(&disk)
             .ok_or_else(|| RpcError::not_found(disk))?;
-        own_name(peer, info.node.as_str())
+        check_peer_name(peer, info.node.as_str())
     }
 }
 
-fn own_name(peer: &wmall_transport::Peer, claimed: &str) -> Result<(), RpcError> {
+fn check_peer_name(peer: &wmall_transport::Peer, claimed: &str) -> Result<(), RpcError> {
     if peer.node.as_str() == claimed {
         return Ok(());
     }

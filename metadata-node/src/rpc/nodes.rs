@@ -16,7 +16,7 @@ use wmall_state::NO_EPOCH;
 use wmall_state::command::Command;
 use wmall_transport::Target;
 
-use super::limits::{MAX_LIST, bounded};
+use super::limits::{MAX_LIST, check_list_length};
 use super::{Service, store_failed};
 
 /// Timeout for reading a data node's cluster map.
@@ -47,18 +47,21 @@ impl Service {
 
         let replaces = match self.refuse_clone(&registration) {
             Err(refused) if refused.code == ErrorCode::AlreadyExists => {
-                if self.liveness.refuse(&registration.node, Instant::now()) {
+                if self
+                    .liveness
+                    .record_rejection(&registration.node, Instant::now())
+                {
                     self.record_clone(by, &registration.node, Some(registration.address))
                         .await;
                 }
                 return Err(refused);
             }
-            judged => judged?,
+            result => result?,
         };
 
         self.merge_revocations(&by, &registration).await?;
-        self.liveness.admit(&registration.node);
-        let older = self.older_copies(&registration);
+        self.liveness.clear_rejections(&registration.node);
+        let older = self.rolled_back_disks(&registration);
         let command = Command::Register {
             registration,
             replaces,
@@ -78,7 +81,7 @@ impl Service {
         if !self.state.counters().1.deletion_held || self.state.check_guarded_restores().is_err() {
             return Ok(());
         }
-        self.must_lead()?;
+        self.require_leader()?;
 
         let request = MetadataRequest::GetTopology { known: 0 }.into();
         let response = self
@@ -131,13 +134,13 @@ impl Service {
             ..
         } = registration;
         let topology = self.state.topology();
-        let runs = self.state.process_of(node);
+        let registered_process = self.state.process_of(node);
         let Some(known) = topology
             .nodes
             .get(node)
-            .filter(|_| runs.is_some_and(|runs| runs != *process))
+            .filter(|_| registered_process.is_some_and(|registered| registered != *process))
         else {
-            return Ok(runs);
+            return Ok(registered_process);
         };
 
         let now = Instant::now();
@@ -158,18 +161,18 @@ impl Service {
                 self.liveness.has_gone(node, *process, now)
             };
             match gone {
-                Some(true) => return Ok(runs),
+                Some(true) => return Ok(registered_process),
                 Some(false) => {}
                 None => return unsure(),
             }
         }
 
-        let (state, heard, _) = self.liveness.of(node, now);
+        let (state, heard, _) = self.liveness.node_state(node, now);
         if heard.is_none() && !same_address && !self.liveness.is_settled(&topology, now) {
             return unsure();
         }
         if state != NodeState::Up || heard.is_none() {
-            return Ok(runs);
+            return Ok(registered_process);
         }
 
         let reason = format!("{node} is already running at {}", known.address);
@@ -199,22 +202,22 @@ impl Service {
 
     /// Returns the disks that were restored from an older copy: their journals end before the position that
     /// the same incarnation last reported to this leader.
-    pub(super) fn older_copies(&self, registration: &Registration) -> Vec<DiskId> {
+    pub(super) fn rolled_back_disks(&self, registration: &Registration) -> Vec<DiskId> {
         let topology = self.state.topology();
-        let (_, _, beats) = self.liveness.of(&registration.node, Instant::now());
+        let (_, _, beats) = self.liveness.node_state(&registration.node, Instant::now());
         let of_node = topology
             .disks
             .values()
             .filter(|d| d.node == registration.node);
 
         let is_older = |disk: &&DiskInfo| {
-            let comes = registration
+            let registering = registration
                 .disks
                 .iter()
                 .find(|r| r.name.as_str() == disk.name);
             let heard = beats.get(&disk.id);
-            comes.zip(heard).is_some_and(|(comes, heard)| {
-                comes.incarnation == heard.incarnation && comes.end < heard.end
+            registering.zip(heard).is_some_and(|(registering, heard)| {
+                registering.incarnation == heard.incarnation && registering.end < heard.end
             })
         };
 
@@ -259,15 +262,16 @@ impl Service {
         by: Actor,
         heartbeat: Heartbeat,
     ) -> Result<Response, RpcError> {
-        self.must_lead()?;
-        bounded(heartbeat.disks.len() * (MAX_LIST / MAX_DISKS_PER_NODE))?;
+        self.require_leader()?;
+        check_list_length(heartbeat.disks.len() * (MAX_LIST / MAX_DISKS_PER_NODE))?;
         let topology = self.state.topology();
         if !topology.nodes.contains_key(&heartbeat.node) {
             let what = format!("data node {}; it must register first", heartbeat.node);
             return Err(RpcError::not_found(what));
         }
 
-        self.clock.hear(heartbeat.node.as_str(), heartbeat.now_ms);
+        self.clock
+            .record_report(heartbeat.node.as_str(), heartbeat.now_ms);
         self.check_process(by, &heartbeat.node, heartbeat.process)
             .await?;
 
@@ -284,11 +288,11 @@ impl Service {
         let work = self.state.work_of(&disks);
 
         // A map version from another incarnation of the metadata cannot serve as the base of a delta.
-        let same_life = heartbeat.topology_epoch == feed_epoch;
+        let same_epoch = heartbeat.topology_epoch == feed_epoch;
         let known = heartbeat.topology;
         let heartbeat_feed = heartbeat.feed;
-        self.liveness.hear(heartbeat, Instant::now());
-        let changes = if same_life {
+        self.liveness.record_heartbeat(heartbeat, Instant::now());
+        let changes = if same_epoch {
             self.state.map_changes(known)
         } else {
             None
@@ -331,7 +335,7 @@ impl Service {
     ) -> Result<Response, RpcError> {
         self.reads.wait().await?;
 
-        let mut asked: Vec<PoolChunk> = chunks
+        let mut reported: Vec<PoolChunk> = chunks
             .into_iter()
             .map(|(pool, chunk)| PoolChunk { pool, chunk })
             .collect();
@@ -341,13 +345,13 @@ impl Service {
                 .contradicts(&piece)
                 .map_err(|e| store_failed(&e))?
             {
-                asked.push(piece.key);
+                reported.push(piece.key);
             }
         }
 
         let unreported = self
             .state
-            .unreported(disk, &asked)
+            .unreported(disk, &reported)
             .map_err(|e| store_failed(&e))?;
         if unreported.is_empty() {
             return Ok(Response::Done);

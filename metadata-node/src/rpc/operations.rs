@@ -30,17 +30,17 @@ const MAX_DURATION_MS: u64 = 30 * 86_400_000;
 impl Service {
     /// Runs all checks of an operation without performing it.
     pub(crate) async fn dry_run(&self, operation: Operation) -> Result<(), RpcError> {
-        let operate = self.planned(operation).await?;
+        let operate = self.plan_operation(operation).await?;
         self.state.dry_run(operate, self.clock.now_ms())
     }
 
     /// Checks an operation and converts it to a Raft command.
     pub(crate) async fn operate(&self, operation: Operation) -> Result<Command, RpcError> {
-        self.planned(operation).await.map(Command::Operate)
+        self.plan_operation(operation).await.map(Command::Operate)
     }
 
     /// Runs the leader's checks of an operation, and resolves its node and disk names.
-    async fn planned(&self, operation: Operation) -> Result<Operate, RpcError> {
+    async fn plan_operation(&self, operation: Operation) -> Result<Operate, RpcError> {
         self.reads.wait().await?;
         let topology = self.state.topology();
 
@@ -50,7 +50,7 @@ impl Service {
                 self.start_job(&topology, JobKind::Drain, place.to_string(), disks, None)
                     .await?
             }
-            Operation::Replace { old, new } => self.replace(&topology, &old, &new).await?,
+            Operation::Replace { old, new } => self.plan_replacement(&topology, &old, &new).await?,
             Operation::Undrain(place) => Operate::Undrain {
                 what: place.to_string(),
                 disks: disks_at(&topology, &place)?,
@@ -60,7 +60,7 @@ impl Service {
                 node,
                 for_ms,
                 force,
-            } => self.maintenance(&topology, node, for_ms, force)?,
+            } => self.plan_maintenance(&topology, node, for_ms, force)?,
             Operation::Layout(LayoutChange::Stage { disk, weight }) => Operate::StageWeight {
                 disk: disk_at(&topology, &disk)?,
                 weight,
@@ -78,7 +78,7 @@ impl Service {
             }
             Operation::Mute { code, for_ms } => Operate::Mute {
                 code,
-                until_ms: until(self.clock.date_ms(), for_ms)?,
+                until_ms: end_time_ms(self.clock.date_ms(), for_ms)?,
             },
             Operation::Forget(place) => Operate::Forget {
                 what: place.to_string(),
@@ -111,7 +111,7 @@ impl Service {
             slots,
             bytes,
             stuck,
-        } = self.preview(topology, &disks).await?;
+        } = self.drain_preview(topology, &disks).await?;
 
         if stuck > 0 {
             let reason = format!(
@@ -136,7 +136,7 @@ impl Service {
 
     /// Builds the command that replaces disk `old` with `new`. The new disk must be at least as large,
     /// responsive, not quarantined and not draining.
-    async fn replace(
+    async fn plan_replacement(
         &self,
         topology: &Arc<Topology>,
         old: &NodeOrDisk,
@@ -167,15 +167,15 @@ impl Service {
             });
         }
 
-        if after.draining || !after.is_trusted() || self.silent(topology).contains(&to) {
+        if after.draining || !after.is_trusted() || self.unavailable_disks(topology).contains(&to) {
             return refused(format!(
                 "{new} cannot accept data: it is draining, quarantined or unresponsive"
             ));
         }
 
-        let of_old = topology.node_of(from);
-        let of_new = topology.node_of(to);
-        if of_old.map(|n| &n.zone) != of_new.map(|n| &n.zone) {
+        let old_node = topology.node_of(from);
+        let new_node = topology.node_of(to);
+        if old_node.map(|n| &n.zone) != new_node.map(|n| &n.zone) {
             tracing::info!(name: "the_successor_is_in_another_zone_rows_that_it_can_t_take_go_elsewhere", %old, %new, "the replacement disk is in another zone; slots that it cannot take will move to other \
                  disks");
         }
@@ -192,7 +192,7 @@ impl Service {
 
     /// Builds the command that starts or ends maintenance of a node. Unless `force` is set, rejects
     /// maintenance that would make chunks unreadable.
-    fn maintenance(
+    fn plan_maintenance(
         &self,
         topology: &Topology,
         node: NodeName,
@@ -203,14 +203,14 @@ impl Service {
             return Err(RpcError::unknown_node(&node));
         }
 
-        let until_ms = until(self.clock.date_ms(), for_ms)?;
+        let until_ms = end_time_ms(self.clock.date_ms(), for_ms)?;
         if until_ms.is_some() && !force {
             let view = self
                 .status
-                .without(&BTreeSet::from([node.clone()]), Instant::now());
+                .predict_stop(&BTreeSet::from([node.clone()]), Instant::now());
             let view = view.map_err(RpcError::internal)?;
-            let unread = |grades: &GradeCounts| grades.unavailable + grades.lost;
-            let more = unread(&view.without).saturating_sub(unread(&view.now));
+            let unreadable = |grades: &GradeCounts| grades.unavailable + grades.lost;
+            let more = unreadable(&view.without).saturating_sub(unreadable(&view.now));
             if more > 0 {
                 let reason = format!("{more} chunks would become unreadable without {node}");
                 return Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
@@ -273,7 +273,7 @@ impl Service {
         Ok(())
     }
 
-    async fn preview(
+    async fn drain_preview(
         &self,
         topology: &Arc<Topology>,
         disks: &[DiskId],
@@ -296,7 +296,7 @@ impl Service {
             slots,
             bytes,
             stuck,
-        } = self.preview(&topology, &disks).await?;
+        } = self.drain_preview(&topology, &disks).await?;
 
         let draining = disks
             .iter()
@@ -397,7 +397,7 @@ impl Service {
             bytes: preview.bytes,
             zones: zones
                 .into_iter()
-                .map(|(zone, (comes, goes))| (zone, comes, goes))
+                .map(|(zone, (bytes_in, bytes_out))| (zone, bytes_in, bytes_out))
                 .collect(),
             stuck: preview.stuck,
         })
@@ -410,7 +410,9 @@ impl Service {
     /// then be on disks outside its replica set, which would delete them.
     pub(crate) async fn allow_deletion(&self, force: bool) -> Result<Command, RpcError> {
         self.reads.wait().await?;
-        let silent = self.liveness.silent(&self.state.topology(), Instant::now());
+        let silent = self
+            .liveness
+            .unavailable_disks(&self.state.topology(), Instant::now());
         let grades = self.state.grades(&silent).map_err(RpcError::internal)?;
         let unread = grades.unavailable + grades.lost;
 
@@ -430,13 +432,13 @@ impl Service {
 }
 
 /// Returns the time `for_ms` after `now_ms`. Fails if the duration is zero or too long.
-fn until(now_ms: u64, for_ms: Option<u64>) -> Result<Option<u64>, RpcError> {
+fn end_time_ms(now_ms: u64, for_ms: Option<u64>) -> Result<Option<u64>, RpcError> {
     match for_ms {
         Some(ms) if ms == 0 || ms > MAX_DURATION_MS => Err(RpcError::new(
             ErrorCode::OutOfBounds,
             "the duration must be greater than zero and at most 30 days",
         )),
-        while_ms => Ok(while_ms.map(|ms| now_ms.saturating_add(ms))),
+        duration_ms => Ok(duration_ms.map(|ms| now_ms.saturating_add(ms))),
     }
 }
 

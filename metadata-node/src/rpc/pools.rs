@@ -32,7 +32,7 @@ impl Service {
 
         // The cluster map may change before the replica sets are applied. The command then fails with `Busy`,
         // which is not stored as its response, so recompute and retry under the same request id.
-        for _ in 0..TRIES {
+        for _ in 0..MAX_ATTEMPTS {
             self.reads.wait().await?;
             let topology = self.state.topology();
             let candidates = self.candidates(&topology);
@@ -54,7 +54,7 @@ impl Service {
             };
             match self
                 .proposer
-                .propose_act(Some(request), by.clone(), command)
+                .propose_audited(Some(request), by.clone(), command)
                 .await
             {
                 Err(error) if error.code == ErrorCode::Busy => {}
@@ -82,15 +82,15 @@ impl Service {
             })
         };
 
-        let answers = |d: &DiskInfo| {
+        let is_responsive = |d: &DiskInfo| {
             d.down_since_ms.is_none() || self.repairer.is_reported_healthy(topology, d.id)
         };
-        let believed = |d: &&DiskInfo| !d.draining && d.is_trusted() && answers(d);
+        let is_eligible = |d: &&DiskInfo| !d.draining && d.is_trusted() && is_responsive(d);
 
         topology
             .disks
             .values()
-            .filter(believed)
+            .filter(is_eligible)
             .filter_map(candidate)
             .collect()
     }
@@ -109,12 +109,12 @@ impl Service {
             return Ok(());
         }
 
-        let there: usize = topology
+        let existing_bytes: usize = topology
             .pools
             .values()
             .map(|t| bytes(t.rows.len(), t.pool.scheme))
             .sum();
-        let wanted = there + bytes(1 << pg_bits, scheme);
+        let wanted = existing_bytes + bytes(1 << pg_bits, scheme);
         if wanted <= MAX_ROWS_BYTES {
             return Ok(());
         }
@@ -128,4 +128,4 @@ impl Service {
 }
 
 /// Number of attempts to create a pool while the cluster map keeps changing.
-const TRIES: usize = 5;
+const MAX_ATTEMPTS: usize = 5;

@@ -24,11 +24,11 @@ impl Service {
         let topology = self.state.topology();
         // Only the leader tracks unresponsive nodes. Other members send `None`, and the caller keeps its own
         // list.
-        let leads = self.must_lead().is_ok();
+        let leads = self.require_leader().is_ok();
         let suspects = leads.then(|| self.liveness.silent_nodes(&topology, Instant::now()));
 
-        let news = topology.version > known;
-        let topology = news.then(|| self.state.encoded_map());
+        let is_newer = topology.version > known;
+        let topology = is_newer.then(|| self.state.encoded_map());
         TopologyReply {
             topology,
             suspects,
@@ -39,7 +39,7 @@ impl Service {
     fn holdings(&self) -> Holdings {
         let topology = self.state.topology();
         let held = self.state.held_bytes();
-        let silent = self.liveness.silent(&topology, Instant::now());
+        let silent = self.liveness.unavailable_disks(&topology, Instant::now());
         let (tally, challenges) = self.liveness.challenges();
 
         let disks = topology.disks.values().map(|disk| DiskHolding {
@@ -73,7 +73,7 @@ impl Service {
                 | Query::Stop(_)
                 | Query::CapacityPlan(_)
         ) {
-            self.must_lead()?;
+            self.require_leader()?;
         }
 
         let planned = match query {
@@ -87,7 +87,7 @@ impl Service {
             Query::Layout => Some(QueryReply::Layout(self.layout_view().await?)),
             Query::Stop(nodes) => Some(QueryReply::Stop(self.stop_view(nodes.clone()).await?)),
             Query::CapacityPlan(plan) => Some(QueryReply::CapacityPlan(
-                self.status.plan(plan, Instant::now())?,
+                self.status.plan_capacity(plan, Instant::now())?,
             )),
             _ => None,
         };
@@ -109,7 +109,7 @@ impl Service {
         let silent = match query {
             // Only these queries depend on which nodes are unresponsive, which only the leader knows.
             Query::Chunk(_) | Query::Grades(_) | Query::Groups { .. } => {
-                self.silent(&self.state.topology())
+                self.unavailable_disks(&self.state.topology())
             }
             _ => UnavailableDisks::new(),
         };
@@ -131,7 +131,7 @@ impl Service {
 
     /// Returns the moves and the mirrors of the buckets that the caller may see.
     pub(super) async fn upkeep(&self, caller: &Caller) -> Result<Response, RpcError> {
-        self.must_lead()?;
+        self.require_leader()?;
         self.reads.wait().await?;
         let mut upkeep = self.status.upkeep().map_err(|e| store_failed(&e))?;
 
@@ -158,7 +158,7 @@ impl Service {
         role: Role,
         query: InsightQuery,
     ) -> Result<Response, RpcError> {
-        self.must_lead()?;
+        self.require_leader()?;
         let source = self.insight.clone();
         let json = wmall_tasks::blocking(move || source.answer(&query, role)).await;
         Ok(Response::Read(QueryReply::Insight(
@@ -201,7 +201,7 @@ impl Service {
                     .reporting(
                         self.backups
                             .snapshots
-                            .reporting(self.backups.export(self.state.clone())),
+                            .with_progress(self.backups.export(self.state.clone())),
                     )
                     .await
             }
@@ -221,7 +221,7 @@ impl Service {
         let act = Command::Note {
             act: "meta snapshot save".into(),
         };
-        match self.proposer.propose_act(None, by.clone(), act).await {
+        match self.proposer.propose_audited(None, by.clone(), act).await {
             Err(RpcError {
                 code: ErrorCode::NotLeader,
                 hint,

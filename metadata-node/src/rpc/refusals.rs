@@ -9,26 +9,26 @@ use wmall_proto::identity::Actor;
 /// Minimum interval between two recorded denials of one principal.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of denials recorded per interval, across all principals.
-const MOST: usize = 10;
+const MAX_PER_INTERVAL: usize = 10;
 
 /// The denials that were recorded within the last interval.
 #[derive(Default)]
-pub(crate) struct Refusals(Mutex<VecDeque<(Actor, Instant)>>);
+pub(crate) struct DenialLimiter(Mutex<VecDeque<(Actor, Instant)>>);
 
-impl Refusals {
+impl DenialLimiter {
     /// Returns whether a denial of `by` should go into the audit log, and counts it if so.
     pub(crate) fn admit(&self, by: &Actor, now: Instant) -> bool {
-        let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        while noted
+        let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        while recorded
             .pop_front_if(|(_, at)| now.saturating_duration_since(*at) >= AUDIT_INTERVAL)
             .is_some()
         {}
 
-        if noted.len() >= MOST || noted.iter().any(|(known, _)| known == by) {
+        if recorded.len() >= MAX_PER_INTERVAL || recorded.iter().any(|(known, _)| known == by) {
             return false;
         }
 
-        noted.push_back((by.clone(), now));
+        recorded.push_back((by.clone(), now));
         true
     }
 }
@@ -40,8 +40,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn denials_are_audited_once_per_principal_and_ten_per_minute() {
-        let refusals = Refusals::default();
+    fn denials_are_limited_per_principal_and_in_total() {
+        let refusals = DenialLimiter::default();
         let begun = Instant::now();
         let admit = |name: String, second| {
             let by = Actor {
@@ -57,7 +57,7 @@ mod tests {
         assert_eq!(noted, [true, false, false, true]);
 
         let others = (0..20).filter(|n| admit(format!("other-{n}"), 61)).count();
-        assert_eq!(others, MOST - 1);
+        assert_eq!(others, MAX_PER_INTERVAL - 1);
         assert!(admit("late".into(), 121));
     }
 }

@@ -6,11 +6,11 @@ use wmall_proto::sharing::Permission;
 use wmall_proto::versions::{ObjectLock, VersionChange, VersionRef};
 use wmall_proto::{BucketName, RpcError};
 
-use super::caller::{Caller, Via};
+use super::caller::{Caller, Credential};
 use super::{Service, query_failed, store_failed};
 
 /// The permission that a bucket right must grant to allow a request.
-enum Wanted<'a> {
+enum RequiredRight<'a> {
     /// Any permission. The request reads only the settings needed to use the bucket.
     Anything,
     /// A permission on some name.
@@ -20,14 +20,14 @@ enum Wanted<'a> {
 }
 
 /// Requires `by_id` if the request names a specific version, and `latest` otherwise.
-fn on_version(
+fn right_for_version(
     version: &VersionRef,
     latest: Permission,
     by_id: Permission,
-) -> (&BucketName, Wanted<'_>) {
+) -> (&BucketName, RequiredRight<'_>) {
     (
         &version.bucket,
-        Wanted::On(
+        RequiredRight::On(
             if version.version.is_some() {
                 by_id
             } else {
@@ -38,44 +38,52 @@ fn on_version(
     )
 }
 
-fn wanted_by_query(query: &Query) -> Option<(&BucketName, Wanted<'_>)> {
+fn right_for_query(query: &Query) -> Option<(&BucketName, RequiredRight<'_>)> {
     Some(match query {
         Query::Public(bucket) | Query::Keyring(bucket) | Query::Versioning(bucket) => {
-            (bucket, Wanted::Anything)
+            (bucket, RequiredRight::Anything)
         }
-        Query::Described(bucket, name) => (bucket, Wanted::On(Permission::Read, name.as_str())),
-        Query::Inspect { versions, .. } => on_version(
+        Query::Described(bucket, name) => {
+            (bucket, RequiredRight::On(Permission::Read, name.as_str()))
+        }
+        Query::Inspect { versions, .. } => right_for_version(
             versions.first()?,
             Permission::Read,
             Permission::ReadVersions,
         ),
-        Query::Tagged { bucket, prefix, .. } => (bucket, Wanted::On(Permission::List, prefix)),
+        Query::Tagged { bucket, prefix, .. } => {
+            (bucket, RequiredRight::On(Permission::List, prefix))
+        }
         Query::Versions(listing) => {
             let permission = if listing.with_history {
                 Permission::ListVersions
             } else {
                 Permission::List
             };
-            (&listing.bucket, Wanted::On(permission, &listing.prefix))
+            (
+                &listing.bucket,
+                RequiredRight::On(permission, &listing.prefix),
+            )
         }
         Query::Permits(bucket, name, permission) => {
-            (bucket, Wanted::On(*permission, name.as_str()))
+            (bucket, RequiredRight::On(*permission, name.as_str()))
         }
         Query::Multiparts { bucket, prefix, .. } => {
-            (bucket, Wanted::On(Permission::ListUploads, prefix))
+            (bucket, RequiredRight::On(Permission::ListUploads, prefix))
         }
-        Query::Parts { bucket, upload, .. } | Query::PartFile(bucket, upload, _) => {
-            (bucket, Wanted::On(Permission::Write, upload.name.as_str()))
-        }
+        Query::Parts { bucket, upload, .. } | Query::PartFile(bucket, upload, _) => (
+            bucket,
+            RequiredRight::On(Permission::Write, upload.name.as_str()),
+        ),
         _ => return None,
     })
 }
 
 /// Returns the request's bucket and the right that it needs, or `None` if no right can allow the
 /// request.
-fn wanted_by(request: &MetadataRequest) -> Option<(&BucketName, Wanted<'_>)> {
+fn right_for_request(request: &MetadataRequest) -> Option<(&BucketName, RequiredRight<'_>)> {
     match request {
-        MetadataRequest::Read { query, .. } => wanted_by_query(query),
+        MetadataRequest::Read { query, .. } => right_for_query(query),
         // Only a scope lets a caller make data undeletable.
         MetadataRequest::StoreVersion { properties, .. }
             if properties.lock != ObjectLock::default() =>
@@ -85,23 +93,24 @@ fn wanted_by(request: &MetadataRequest) -> Option<(&BucketName, Wanted<'_>)> {
         MetadataRequest::Commit { commit, .. }
         | MetadataRequest::Store { commit, .. }
         | MetadataRequest::StoreVersion { commit, .. } => match commit {
-            CommitRequest::Part { bucket, .. } => {
-                Some((bucket.as_ref()?, Wanted::Somewhere(Permission::Write)))
-            }
-            CommitRequest::File { object, .. } => object
-                .as_ref()
-                .map(|(bucket, name)| (bucket, Wanted::On(Permission::Write, name.as_str()))),
+            CommitRequest::Part { bucket, .. } => Some((
+                bucket.as_ref()?,
+                RequiredRight::Somewhere(Permission::Write),
+            )),
+            CommitRequest::File { object, .. } => object.as_ref().map(|(bucket, name)| {
+                (bucket, RequiredRight::On(Permission::Write, name.as_str()))
+            }),
         },
         MetadataRequest::Name { command, .. } => match command {
             NameCommand::BeginMultipart(bucket, name, ..)
             | NameCommand::AbortMultipart(bucket, name, _) => {
-                Some((bucket, Wanted::On(Permission::Write, name.as_str())))
+                Some((bucket, RequiredRight::On(Permission::Write, name.as_str())))
             }
             NameCommand::Version(version, VersionChange::Delete { bypass: false, .. }) => Some(
-                on_version(version, Permission::Delete, Permission::DeleteVersions),
+                right_for_version(version, Permission::Delete, Permission::DeleteVersions),
             ),
             // Tags can make a lifecycle rule delete a version.
-            NameCommand::Version(version, VersionChange::Tags(_)) => Some(on_version(
+            NameCommand::Version(version, VersionChange::Tags(_)) => Some(right_for_version(
                 version,
                 Permission::Write,
                 Permission::DeleteVersions,
@@ -120,7 +129,7 @@ impl Service {
         caller: &Caller,
         request: &MetadataRequest,
     ) -> Result<bool, RpcError> {
-        let Some((bucket, wanted)) = wanted_by(request) else {
+        let Some((bucket, wanted)) = right_for_request(request) else {
             return Ok(false);
         };
 
@@ -132,7 +141,7 @@ impl Service {
             .map_err(|e| store_failed(&e))?;
 
         // An access key's limits also restrict the rights that were granted to its user.
-        if let Via::Key(id, _) = &caller.via {
+        if let Credential::Key(id, _) = &caller.via {
             let limits = self.state.key_limits(id).map_err(|e| store_failed(&e))?;
             for right in rights
                 .iter_mut()
@@ -147,9 +156,9 @@ impl Service {
         }
 
         Ok(rights.iter().any(|right| match wanted {
-            Wanted::Anything => !right.permissions.is_empty(),
-            Wanted::Somewhere(permission) => right.permissions.contains(&permission),
-            Wanted::On(permission, name) => right.allows(permission, name),
+            RequiredRight::Anything => !right.permissions.is_empty(),
+            RequiredRight::Somewhere(permission) => right.permissions.contains(&permission),
+            RequiredRight::On(permission, name) => right.allows(permission, name),
         }))
     }
 }

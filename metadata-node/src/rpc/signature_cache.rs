@@ -11,25 +11,25 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::{ErrorCode, RpcError};
 
 /// Number of signatures to cache. The receipts of one batch arrive within about a second.
-const REMEMBERED: usize = 2048;
+const MAX_SIGNATURES: usize = 2048;
 
 /// A disk's public key, as stored in the cluster map.
 type PublicKey = [u8; 32];
 
 /// Verifies receipts, caching valid signatures and decompressed public keys.
 #[derive(Default)]
-pub(crate) struct SignatureCache(Mutex<Memory>);
+pub(crate) struct SignatureCache(Mutex<CacheEntries>);
 
 #[derive(Default)]
-struct Memory {
+struct CacheEntries {
     /// Decompressed public keys. Bounded by the number of registered disks.
     keys: HashMap<PublicKey, VerificationKey>,
-    good: HashSet<(PublicKey, SignedRoot)>,
-    /// The entries of `good`, oldest first, for eviction.
+    verified: HashSet<(PublicKey, SignedRoot)>,
+    /// The entries of `verified`, oldest first, for eviction.
     order: VecDeque<(PublicKey, SignedRoot)>,
 }
 
-impl Memory {
+impl CacheEntries {
     fn key(&mut self, public_key: PublicKey) -> Result<VerificationKey, RpcError> {
         if let Some(key) = self.keys.get(&public_key) {
             return Ok(*key);
@@ -42,19 +42,19 @@ impl Memory {
     }
 
     fn remember(&mut self, signed: (PublicKey, SignedRoot)) {
-        if self.good.insert(signed) {
+        if self.verified.insert(signed) {
             self.order.push_back(signed);
         }
-        if self.order.len() > REMEMBERED
+        if self.order.len() > MAX_SIGNATURES
             && let Some(oldest) = self.order.pop_front()
         {
-            self.good.remove(&oldest);
+            self.verified.remove(&oldest);
         }
     }
 }
 
 impl SignatureCache {
-    fn memory(&self) -> MutexGuard<'_, Memory> {
+    fn lock(&self) -> MutexGuard<'_, CacheEntries> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -67,8 +67,8 @@ impl SignatureCache {
     ) -> Result<(), RpcError> {
         let signed = (public_key, receipt.signed_root(cluster));
         let key = {
-            let mut memory = self.memory();
-            if memory.good.contains(&signed) {
+            let mut memory = self.lock();
+            if memory.verified.contains(&signed) {
                 return Ok(());
             }
             memory.key(public_key)?
@@ -82,7 +82,7 @@ impl SignatureCache {
             return Err(RpcError::new(ErrorCode::BadReceipt, reason));
         }
 
-        self.memory().remember(signed);
+        self.lock().remember(signed);
         Ok(())
     }
 }
@@ -122,7 +122,7 @@ mod tests {
         for signed in &batch {
             cache.verify(&CLUSTER, signed, public).unwrap();
         }
-        assert_eq!(cache.memory().good.len(), 1, "one signature for both");
+        assert_eq!(cache.lock().verified.len(), 1, "one signature for both");
 
         let refused = |signed: &SignedReceipt, cluster, key| {
             let verdict = cache.verify(&cluster, signed, key).map_err(|e| e.code);
@@ -158,20 +158,20 @@ mod tests {
     }
 
     #[test]
-    fn the_memory_is_bounded() {
+    fn cache_is_bounded() {
         let key = SigningKey::from([7; 32]);
         let public: PublicKey = VerificationKey::from(&key).into();
-        let mut memory = Memory::default();
+        let mut memory = CacheEntries::default();
 
-        for n in 0..REMEMBERED as u32 + 10 {
+        for n in 0..MAX_SIGNATURES as u32 + 10 {
             let signed = receipt(n).sign(&CLUSTER, &key).signed_root(&CLUSTER);
             memory.remember((public, signed));
             memory.remember((public, signed));
         }
 
         assert_eq!(
-            (memory.good.len(), memory.order.len()),
-            (REMEMBERED, REMEMBERED)
+            (memory.verified.len(), memory.order.len()),
+            (MAX_SIGNATURES, MAX_SIGNATURES)
         );
     }
 }

@@ -18,7 +18,7 @@ use crate::types::TypeConfig;
 
 const CLUSTER: [u8; 16] = [1; 16];
 /// Index of the member's last entry. `INSTALLED` is the index of the leader's snapshot.
-const OWN: u64 = 10;
+const OWN_LAST_INDEX: u64 = 10;
 const INSTALLED: u64 = 30;
 
 type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -87,12 +87,12 @@ fn copy(from: &Path, to: &Path) {
 }
 
 /// The expected state before and after the snapshot is installed.
-struct Expected {
+struct ExpectedStates {
     before: Pairs,
     after: Pairs,
 }
 
-impl Expected {
+impl ExpectedStates {
     /// Opens a copy of the data directory and asserts that its state is at `index`. With `suspect`, first
     /// adds the marker file that exists while a new state database is being swapped in.
     fn check(&self, step: &str, folder: &Path, suspect: bool, index: u64) {
@@ -110,7 +110,7 @@ impl Expected {
             "{step}"
         );
 
-        let expected = if index == OWN {
+        let expected = if index == OWN_LAST_INDEX {
             &self.before
         } else {
             &self.after
@@ -133,7 +133,7 @@ impl Expected {
 }
 
 #[tokio::test]
-async fn a_crash_at_each_step_of_an_install_restarts() {
+async fn member_restarts_after_crash_during_install() {
     let leader = tempfile::tempdir().unwrap();
     let member = tempfile::tempdir().unwrap();
 
@@ -148,7 +148,7 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     // Create the lagging member.
     let folder = member.path();
     let (mut log, snapshots) = open_parts(folder);
-    let entries = (1..=OWN)
+    let entries = (1..=OWN_LAST_INDEX)
         .map(entry)
         .map(|(log_id, bytes)| openraft::Entry::<TypeConfig> {
             log_id,
@@ -158,32 +158,37 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
         .await
         .unwrap();
     let state = open(folder, &log, &snapshots).unwrap();
-    apply(&state, OWN);
+    apply(&state, OWN_LAST_INDEX);
     state.flush();
-    let expected = Expected {
+    let expected = ExpectedStates {
         before: pairs(&state),
         after,
     };
-    expected.check("nothing has come", folder, false, OWN);
+    expected.check("nothing has come", folder, false, OWN_LAST_INDEX);
 
     fs::write(snapshots.receiving(), &sent[..sent.len() / 2]).unwrap();
-    expected.check("half of it is received", folder, false, OWN);
+    expected.check("half of it is received", folder, false, OWN_LAST_INDEX);
 
     fs::write(snapshots.receiving(), &sent).unwrap();
     fs::write(snapshots.folder().join("accepting.new"), &sent).unwrap();
-    expected.check("it is copied and has no name", folder, false, OWN);
+    expected.check(
+        "it is copied and has no name",
+        folder,
+        false,
+        OWN_LAST_INDEX,
+    );
 
     let path = snapshots
         .accept(&mut File::open(snapshots.receiving()).unwrap())
         .unwrap();
-    expected.check("it has its name", folder, false, OWN);
+    expected.check("it has its name", folder, false, OWN_LAST_INDEX);
 
     // Load the snapshot as `SnapshotFolder::restore` does, with a check partway through.
     let mut count = 0;
     let loading = expected.after.clone().into_iter().map(|pair| {
         count += 1;
         if count == 2500 {
-            expected.check("a part of it is loaded", folder, false, OWN);
+            expected.check("a part of it is loaded", folder, false, OWN_LAST_INDEX);
         }
         Ok(pair)
     });
@@ -216,7 +221,7 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
 /// The log is purged as soon as the snapshot is durable, which may be before the snapshot is loaded into the
 /// state database.
 #[tokio::test]
-async fn a_view_that_is_older_than_the_log_is_built_anew_from_the_snapshot() {
+async fn database_behind_log_is_rebuilt_from_snapshot() {
     let leader = tempfile::tempdir().unwrap();
     let member = tempfile::tempdir().unwrap();
     let (log, snapshots) = open_parts(leader.path());
@@ -227,13 +232,13 @@ async fn a_view_that_is_older_than_the_log_is_built_anew_from_the_snapshot() {
 
     let (mut log, snapshots) = open_parts(member.path());
     let own = open(member.path(), &log, &snapshots).unwrap();
-    apply(&own, OWN);
+    apply(&own, OWN_LAST_INDEX);
     own.flush();
 
     snapshots.accept(&mut File::open(sent).unwrap()).unwrap();
     log.purge(entry(INSTALLED).0).await.unwrap();
 
-    let expected = Expected {
+    let expected = ExpectedStates {
         before: pairs(&own),
         after: pairs(&state),
     };
@@ -246,11 +251,11 @@ async fn a_view_that_is_older_than_the_log_is_built_anew_from_the_snapshot() {
 }
 
 #[test]
-fn the_commit_feed_survives_a_restart_and_stays_out_of_snapshots() {
+fn commit_feed_persists_outside_snapshots() {
     let directory = tempfile::tempdir().unwrap();
     let (log, snapshots) = open_parts(directory.path());
     let state = open(directory.path(), &log, &snapshots).unwrap();
-    apply(&state, OWN);
+    apply(&state, OWN_LAST_INDEX);
     assert!(pairs(&state).keys().all(|key| key[0] != 0));
 
     let (epoch, _) = state.feed((0, 0), &[]);
@@ -259,11 +264,11 @@ fn the_commit_feed_survives_a_restart_and_stays_out_of_snapshots() {
 
     let (_, page) = open(directory.path(), &log, &snapshots)
         .unwrap()
-        .feed((epoch, OWN - 1), &[]);
+        .feed((epoch, OWN_LAST_INDEX - 1), &[]);
     assert_eq!(
         page,
         wmall_proto::feed::FeedPage::Items {
-            position: OWN,
+            position: OWN_LAST_INDEX,
             items: Vec::new(),
             more: false
         }

@@ -34,13 +34,13 @@ const ERROR_BYTES: usize = 1024;
 /// Stored form of the encoded responses of one Raft entry.
 pub(crate) type AnswerPage = Vec<(RequestId, Vec<u8>)>;
 
-struct Kept {
+struct CachedResponse {
     /// Raft index of the entry that produced the response.
     index: u64,
     answer: Arc<[u8]>,
 }
 
-impl Kept {
+impl CachedResponse {
     /// Returns the bytes charged to the budget for this response at feature level `level`.
     fn cost(&self, level: u32) -> usize {
         // The first byte is the variant of the encoded `Result`.
@@ -55,8 +55,8 @@ impl Kept {
 }
 
 /// The response cache.
-pub(crate) struct Answers {
-    by_request: BTreeMap<RequestId, Kept>,
+pub(crate) struct ResponseCache {
+    by_request: BTreeMap<RequestId, CachedResponse>,
     /// Number of responses still cached, by Raft index.
     pages: BTreeMap<u64, usize>,
     /// Total cost of the responses under the rules below feature level [`FIXED_ERROR_COST`].
@@ -64,10 +64,10 @@ pub(crate) struct Answers {
     /// Total cost of the responses under the current rules.
     bytes: usize,
     max_bytes: usize,
-    spared_ms: u64,
+    min_age_ms: u64,
 }
 
-impl Default for Answers {
+impl Default for ResponseCache {
     fn default() -> Self {
         Self {
             by_request: BTreeMap::new(),
@@ -75,19 +75,19 @@ impl Default for Answers {
             legacy_bytes: 0,
             bytes: 0,
             max_bytes: MAX_BYTES,
-            spared_ms: MIN_CACHE_AGE_MS,
+            min_age_ms: MIN_CACHE_AGE_MS,
         }
     }
 }
 
-impl Answers {
+impl ResponseCache {
     pub(crate) fn get(&self, request: &RequestId) -> Option<Arc<[u8]>> {
         self.by_request.get(request).map(|kept| kept.answer.clone())
     }
 
     /// Caches a response produced by the entry at `index`.
     pub(crate) fn insert(&mut self, index: u64, request: RequestId, answer: &[u8]) {
-        let kept = Kept {
+        let kept = CachedResponse {
             index,
             answer: answer.into(),
         };
@@ -102,18 +102,18 @@ impl Answers {
 
     /// Evicts the responses to requests created before `from_ms`. Returns the Raft indexes whose pages can be
     /// removed from the database.
-    pub(crate) fn forget_before(&mut self, from_ms: u64) -> Vec<u64> {
+    pub(crate) fn evict_before(&mut self, from_ms: u64) -> Vec<u64> {
         let first = RequestId::new(from_ms, [0; 10]);
-        let mut gone = Vec::new();
+        let mut emptied_pages = Vec::new();
         while let Some(oldest) = self
             .by_request
             .first_entry()
             .filter(|oldest| *oldest.key() < first)
         {
             let kept = oldest.remove();
-            gone.extend(self.account_eviction(&kept));
+            emptied_pages.extend(self.account_eviction(&kept));
         }
-        gone
+        emptied_pages
     }
 
     fn used(&self, level: u32) -> usize {
@@ -125,8 +125,8 @@ impl Answers {
     }
 
     /// Returns a `Busy` error if the cache is over its memory budget.
-    pub(crate) fn check_room(&self, of_operator: bool, level: u32) -> Result<(), RpcError> {
-        let reserve = if of_operator {
+    pub(crate) fn check_room(&self, is_operator: bool, level: u32) -> Result<(), RpcError> {
+        let reserve = if is_operator {
             self.max_bytes / OPERATOR_RESERVE_DIVISOR
         } else {
             0
@@ -144,9 +144,9 @@ impl Answers {
     }
 
     /// If the cache is over budget, returns the creation time before which responses should be evicted. Never
-    /// evicts within the last `spared_ms`.
+    /// evicts within the last `min_age_ms`.
     pub(crate) fn eviction_cutoff(&self, now_ms: u64, level: u32) -> Option<u64> {
-        let spared_from_ms = now_ms.saturating_sub(self.spared_ms);
+        let spared_from_ms = now_ms.saturating_sub(self.min_age_ms);
         let mut over = self
             .used(level)
             .checked_sub(self.max_bytes)
@@ -162,7 +162,7 @@ impl Answers {
     }
 
     /// Updates the totals for a removed response. Returns its Raft index if its page is now empty.
-    fn account_eviction(&mut self, kept: &Kept) -> Option<u64> {
+    fn account_eviction(&mut self, kept: &CachedResponse) -> Option<u64> {
         self.legacy_bytes -= kept.cost(0);
         self.bytes -= kept.cost(FIXED_ERROR_COST);
 
@@ -177,9 +177,9 @@ impl Answers {
     }
 
     #[cfg(test)]
-    pub(crate) fn set_bounds(&mut self, max_bytes: usize, spared_ms: u64) {
+    pub(crate) fn set_bounds(&mut self, max_bytes: usize, min_age_ms: u64) {
         self.max_bytes = max_bytes;
-        self.spared_ms = spared_ms;
+        self.min_age_ms = min_age_ms;
     }
 
     #[cfg(test)]
@@ -189,7 +189,7 @@ impl Answers {
 }
 
 /// Returns the oldest request creation time for which responses are still cached at `now_ms`.
-pub(crate) fn kept_from(now_ms: u64) -> u64 {
+pub(crate) fn cache_cutoff_ms(now_ms: u64) -> u64 {
     now_ms.saturating_sub(ANSWERS_KEPT_MS)
 }
 

@@ -5,7 +5,7 @@ use wmall_proto::pg::PgKey;
 use wmall_proto::rpc::Response;
 use wmall_proto::{DiskId, NodeName, PgId, Role, RpcError, Topology, codec};
 
-use crate::answers::{AnswerPage, check_request_age, kept_from};
+use crate::answers::{AnswerPage, cache_cutoff_ms, check_request_age};
 use crate::audit_log::audit_text;
 use crate::clock::Clock;
 use crate::command::{Batch, Command};
@@ -34,7 +34,7 @@ impl State {
     fn apply_all(&self, entries: Vec<(LogId, Entry)>) -> Result<Vec<bytes::Bytes>, StoreError> {
         // The in-memory state is modified in place. A database error ends the process, so no rollback is
         // needed.
-        let _still = self.changing();
+        let _change_guard = self.lock_changes();
 
         let mut derived = self.write();
         let mut context = Context::new(&*self.store, &mut derived, 0);
@@ -103,23 +103,23 @@ impl<'a> Context<'a> {
         self.now_ms = clock.now_ms;
         self.wall_ms = None;
 
-        self.forget_answers(kept_from(clock.now_ms));
+        self.evict_responses(cache_cutoff_ms(clock.now_ms));
         self.evict_over_budget();
 
         let mut answers = Vec::with_capacity(batch.items.len());
-        let mut kept = AnswerPage::new();
+        let mut cache_page = AnswerPage::new();
         for (step, item) in batch.items.into_iter().enumerate() {
             self.step = step as u64;
             if let Some(request) = &item.request {
-                if let Some(before) = self.derived.answers.get(request) {
-                    answers.push(before.to_vec());
+                if let Some(cached) = self.derived.answers.get(request) {
+                    answers.push(cached.to_vec());
                     continue;
                 }
 
                 let from_ms = self.derived.counters.answers_from_ms;
-                let of_operator = item.by.as_ref().is_some_and(|by| by.role == Role::Admin);
+                let is_operator = item.by.as_ref().is_some_and(|by| by.role == Role::Admin);
                 let level = self.derived.counters.feature_level;
-                let has_room = || self.derived.answers.check_room(of_operator, level);
+                let has_room = || self.derived.answers.check_room(is_operator, level);
                 if let Err(refused) =
                     check_request_age(request, from_ms, clock).and_then(|()| has_room())
                 {
@@ -156,18 +156,18 @@ impl<'a> Context<'a> {
             }
 
             // Transient errors are not cached: the command changed nothing, so a retry can run it again.
-            let passing = answer.as_ref().is_err_and(|e| e.code.is_transient());
+            let is_transient = answer.as_ref().is_err_and(|e| e.code.is_transient());
             let answer = codec::encode(&answer);
-            if let Some(request) = item.request.filter(|_| !passing) {
+            if let Some(request) = item.request.filter(|_| !is_transient) {
                 self.derived.answers.insert(self.index, request, &answer);
-                kept.push((request, answer.clone()));
+                cache_page.push((request, answer.clone()));
             }
             answers.push(answer);
         }
 
         self.flush_expiry_events(before_ms)?;
-        if !kept.is_empty() {
-            self.txn.put(keys::answers(self.index), &kept);
+        if !cache_page.is_empty() {
+            self.txn.put(keys::answers(self.index), &cache_page);
             self.txn.keep();
         }
         self.evict_over_budget();
@@ -181,15 +181,15 @@ impl<'a> Context<'a> {
             .answers
             .eviction_cutoff(self.now_ms, self.derived.counters.feature_level)
         {
-            self.forget_answers(until_ms);
+            self.evict_responses(until_ms);
         }
     }
 
     /// Evicts the responses to requests created before `from_ms`. Such requests are rejected from then on.
-    fn forget_answers(&mut self, from_ms: u64) {
+    fn evict_responses(&mut self, from_ms: u64) {
         let counters = &mut self.derived.counters;
         counters.answers_from_ms = counters.answers_from_ms.max(from_ms);
-        for index in self.derived.answers.forget_before(counters.answers_from_ms) {
+        for index in self.derived.answers.evict_before(counters.answers_from_ms) {
             self.txn.remove(keys::answers(index));
         }
         self.txn.keep();
@@ -281,7 +281,7 @@ impl<'a> Context<'a> {
                 ratio_ppm,
                 halted,
                 moving,
-            } => self.record_conditions((level, ratio_ppm), halted, moving),
+            } => self.record_conditions(level, ratio_ppm, halted, moving),
             Command::RecordDisks { down, back } => self.record_disks(&down, &back),
             Command::Operate(operate) => self.operate(operate),
             Command::RecordHistory(record) => self.record_history(&record),

@@ -27,7 +27,7 @@ impl Context<'_> {
         let at_ms = self.date_ms();
         let counters = &mut self.derived.counters;
         counters.acts += 1;
-        let line = AuditRecord {
+        let record = AuditRecord {
             number: counters.acts,
             at_ms,
             by,
@@ -36,8 +36,8 @@ impl Context<'_> {
             before: counters.last_act,
         };
 
-        counters.last_act = line.hash();
-        self.txn.put(keys::act(line.number), &line);
+        counters.last_act = record.hash();
+        self.txn.put(keys::audit_record(record.number), &record);
     }
 }
 
@@ -61,7 +61,7 @@ fn format_bucket_rules(
     words
 }
 
-fn operation(operate: &Operate) -> Option<String> {
+fn format_operation(operate: &Operate) -> Option<String> {
     Some(match operate {
         Operate::StartJob {
             kind: JobKind::Replace,
@@ -100,7 +100,7 @@ fn operation(operate: &Operate) -> Option<String> {
     })
 }
 
-fn upkeep(command: &UpkeepCommand) -> Option<String> {
+fn format_upkeep(command: &UpkeepCommand) -> Option<String> {
     let selection = |objects: &Selection| {
         format!(
             "--prefix {:?} --older-than {}ms",
@@ -132,7 +132,7 @@ fn upkeep(command: &UpkeepCommand) -> Option<String> {
     })
 }
 
-fn setting(setting: &Setting) -> String {
+fn format_setting(setting: &Setting) -> String {
     const MAX_CHARACTERS: usize = 2048;
     let verb = |is_set| if is_set { "set" } else { "remove" };
 
@@ -171,7 +171,7 @@ fn setting(setting: &Setting) -> String {
 /// operator action.
 pub(crate) fn audit_text(command: &Command) -> Option<String> {
     let act = match command {
-        Command::Operate(operate) => return operation(operate),
+        Command::Operate(operate) => return format_operation(operate),
         Command::CreatePool {
             name,
             scheme,
@@ -208,7 +208,9 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
         }
         Command::RemoveBucket { name, purge: false } => format!("bucket rm {name}"),
         Command::RemoveBucket { name, purge: true } => format!("bucket rm {name} --purge"),
-        Command::Configure(bucket, change) => format!("bucket {bucket}: {}", setting(change)),
+        Command::Configure(bucket, change) => {
+            format!("bucket {bucket}: {}", format_setting(change))
+        }
         Command::Name(NameCommand::Version(version, change)) => match change {
             VersionChange::Delete { .. } => format!("delete {version}, bypassing governance"),
             VersionChange::Retain { retention, .. } => format!(
@@ -218,7 +220,7 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
             VersionChange::Hold(_) => format!("lift the legal hold of {version}"),
             VersionChange::Tags(_) | VersionChange::CopyMarker(_) => return None,
         },
-        Command::Upkeep(command) => return upkeep(command),
+        Command::Upkeep(command) => return format_upkeep(command),
         Command::ImportKey(key, _, imported) => {
             let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
             format!(

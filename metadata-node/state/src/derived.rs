@@ -15,12 +15,12 @@ use wmall_proto::status::Mute;
 use wmall_proto::topology::{DiskInfo, EncodedMap, NodeInfo, PoolTable};
 use wmall_proto::{DiskId, NodeName, PgId, Pool, PoolId, Topology};
 
-use crate::answers::{AnswerPage, Answers};
+use crate::answers::{AnswerPage, ResponseCache};
 use crate::clock::Clock;
 use crate::feed::FeedRing;
 use crate::recent::RecentDeltas;
 use crate::starts::NodeStarts;
-use crate::txn::{decode, each};
+use crate::txn::{decode, for_each_pair};
 use crate::waiting::WaitingParts;
 use crate::{Applied, keys};
 
@@ -116,7 +116,7 @@ pub struct Derived {
     pub(crate) groups: BTreeMap<PgKey, u64>,
     /// Number of repair tickets by disk and placement group, used to enforce the per-slot limit.
     pub(crate) tickets: BTreeMap<(DiskId, PgKey), u32>,
-    pub(crate) answers: Answers,
+    pub(crate) answers: ResponseCache,
     pub(crate) feed: FeedRing,
     pub(crate) join_tokens: BTreeMap<TokenId, TokenRecord>,
     /// Each data node's registered process and the start counts of its disks.
@@ -143,7 +143,7 @@ impl Derived {
             counters: self.counters.clone(),
             groups: BTreeMap::new(),
             tickets: BTreeMap::new(),
-            answers: Answers::default(),
+            answers: ResponseCache::default(),
             feed: FeedRing::new(0),
             join_tokens: BTreeMap::new(),
             starts: self.starts.clone(),
@@ -168,13 +168,13 @@ impl Derived {
             .unwrap_or_default();
 
         let mut groups = BTreeMap::new();
-        each(store, keys::GROUP_COUNTS, |key, value| {
+        for_each_pair(store, keys::GROUP_COUNTS, |key, value| {
             groups.extend(keys::parse_group(key).zip(Some(decode::<u64>(value)?)));
             Ok(())
         })?;
 
-        let mut answers = Answers::default();
-        each(store, keys::ANSWERS, |key, value| {
+        let mut answers = ResponseCache::default();
+        for_each_pair(store, keys::ANSWERS, |key, value| {
             let index = key
                 .get(1..)
                 .and_then(|k| k.first_chunk())
@@ -193,7 +193,7 @@ impl Derived {
         let topology = Arc::new(topology);
 
         let mut tickets = BTreeMap::new();
-        each(store, keys::TICKETS, |key, _| {
+        for_each_pair(store, keys::TICKETS, |key, _| {
             if let Some((disk, pool, chunk)) = keys::parse_ticket(key)
                 && let Some((pg, _)) = topology.row_of(pool, &chunk)
             {
@@ -203,14 +203,14 @@ impl Derived {
         })?;
 
         let mut join_tokens = BTreeMap::new();
-        each(store, keys::TOKENS, |_, value| {
+        for_each_pair(store, keys::TOKENS, |_, value| {
             let token: TokenRecord = decode(value)?;
             join_tokens.insert(token.id, token);
             Ok(())
         })?;
 
         let mut starts = BTreeMap::new();
-        each(store, keys::STARTS, |key, value| {
+        for_each_pair(store, keys::STARTS, |key, value| {
             let node = keys::parse_starts(key).ok_or_else(|| {
                 StoreError("a data node's start record has an invalid node name".into())
             })?;
@@ -247,19 +247,19 @@ impl Derived {
     }
 
     fn load_operations(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        each(store, keys::JOBS, |_, value| {
+        for_each_pair(store, keys::JOBS, |_, value| {
             let job: Job = decode(value)?;
             self.jobs.insert(job.number, job);
             Ok(())
         })?;
 
-        each(store, keys::MUTES, |_, value| {
+        for_each_pair(store, keys::MUTES, |_, value| {
             let mute: Mute = decode(value)?;
             self.mutes.insert(mute.code.clone(), mute);
             Ok(())
         })?;
 
-        each(store, keys::USAGE, |_, value| {
+        for_each_pair(store, keys::USAGE, |_, value| {
             self.samples.push_back(decode(value)?);
             Ok(())
         })
@@ -277,7 +277,7 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
         ..Topology::empty()
     };
 
-    each(store, keys::POOLS, |_, value| {
+    for_each_pair(store, keys::POOLS, |_, value| {
         let pool: Pool = decode(value)?;
         topology.pools.insert(
             pool.id,
@@ -289,7 +289,7 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
         Ok(())
     })?;
 
-    each(store, keys::ROWS, |key, value| {
+    for_each_pair(store, keys::ROWS, |key, value| {
         let row: PgRow = decode(value)?;
         if let Some((pool, PgId(number))) = keys::parse_group(key)
             && let Some(table) = topology.pools.get_mut(&pool)
@@ -300,19 +300,19 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
         Ok(())
     })?;
 
-    each(store, keys::DISKS, |_, value| {
+    for_each_pair(store, keys::DISKS, |_, value| {
         let disk: DiskInfo = decode(value)?;
         topology.disks.insert(disk.id, disk);
         Ok(())
     })?;
 
-    each(store, keys::NODES, |_, value| {
+    for_each_pair(store, keys::NODES, |_, value| {
         let node: NodeInfo = decode(value)?;
         topology.nodes.insert(node.name.clone(), node);
         Ok(())
     })?;
 
-    each(store, keys::REVOKED, |_, value| {
+    for_each_pair(store, keys::REVOKED, |_, value| {
         topology.revoked.push(decode::<Revocation>(value)?);
         Ok(())
     })?;

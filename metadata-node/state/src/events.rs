@@ -45,12 +45,12 @@ fn rate_limit_event(
     }
 
     // With nothing to report, keep the old time, so that the next occurrence is reported immediately.
-    let written = if unreported > 0 {
+    let last_event_ms = if unreported > 0 {
         now_ms
     } else {
         last_ms.unwrap_or(0)
     };
-    ((written, 0), Some(unreported))
+    ((last_event_ms, 0), Some(unreported))
 }
 
 impl Context<'_> {
@@ -117,9 +117,10 @@ impl Context<'_> {
     /// aggregated into one event.
     pub(crate) fn emit_moves(&mut self, reason: Reason, slots: u64) {
         let moves = &mut self.derived.counters.moves.since_line;
-        let (line, told) = rate_limit_event(moves.get(&reason).copied(), slots, self.now_ms);
-        moves.insert(reason, line);
-        if let Some(slots) = told {
+        let (limiter, to_report) =
+            rate_limit_event(moves.get(&reason).copied(), slots, self.now_ms);
+        moves.insert(reason, limiter);
+        if let Some(slots) = to_report {
             self.emit(EventKind::SlotsMove {
                 reason: reason.as_str().into(),
                 slots,
@@ -129,11 +130,11 @@ impl Context<'_> {
 
     /// Logs bad pieces on a disk. The first event is written immediately, then at most one per minute for
     /// each disk.
-    pub(crate) fn emit_bad(&mut self, disk: DiskId, pieces: u64) {
+    pub(crate) fn emit_bad_pieces(&mut self, disk: DiskId, pieces: u64) {
         let bad = &mut self.derived.counters.bad_pieces;
-        let (line, told) = rate_limit_event(bad.get(&disk).copied(), pieces, self.now_ms);
-        bad.insert(disk, line);
-        if let Some(pieces) = told.filter(|pieces| *pieces > 0) {
+        let (limiter, to_report) = rate_limit_event(bad.get(&disk).copied(), pieces, self.now_ms);
+        bad.insert(disk, limiter);
+        if let Some(pieces) = to_report.filter(|pieces| *pieces > 0) {
             self.emit(EventKind::PiecesBad { disk, pieces });
         }
     }
@@ -143,7 +144,7 @@ impl Context<'_> {
     fn flush_bad_piece_events(&mut self) {
         let disks: Vec<DiskId> = self.derived.counters.bad_pieces.keys().copied().collect();
         for disk in disks {
-            self.emit_bad(disk, 0);
+            self.emit_bad_pieces(disk, 0);
         }
 
         let now = self.now_ms;
@@ -153,7 +154,7 @@ impl Context<'_> {
         self.derived
             .counters
             .bad_pieces
-            .retain(|_, line| is_recent(line));
+            .retain(|_, limiter| is_recent(limiter));
     }
 
     /// Counts a completed slot move to `disk`, for a later `MovesArrived` event.
@@ -184,7 +185,8 @@ impl Context<'_> {
     /// leader.
     pub(crate) fn record_conditions(
         &mut self,
-        (level, ratio_ppm): (CapacityLevel, u64),
+        level: CapacityLevel,
+        ratio_ppm: u64,
         halted: Option<(u64, u64)>,
         moving: bool,
     ) -> Outcome {
@@ -216,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_event_is_immediate_and_later_ones_are_aggregated_per_minute() {
+    fn events_after_the_first_aggregate_per_minute() {
         assert_eq!(rate_limit_event(None, 3, 1000), ((1000, 0), Some(3)));
         assert_eq!(
             rate_limit_event(Some((1000, 0)), 5, 1001),

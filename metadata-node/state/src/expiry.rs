@@ -14,12 +14,12 @@ use wmall_proto::versions::{Expiry, Tags, VersionId};
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::command::Item;
-use crate::history::{Located, StoredVersion};
+use crate::history::{StoredVersion, VersionOrMarker};
 use crate::keys;
 use crate::txn::Txn;
 
 /// Maximum number of noncurrent versions that a rule can exempt with `keep`.
-pub(crate) const MAX_KEPT: u32 = 100;
+pub(crate) const MAX_KEPT_VERSIONS: u32 = 100;
 
 /// The monitored mirror of a bucket whose last complete pass is the oldest.
 pub(crate) struct SlowestMirror {
@@ -193,7 +193,8 @@ impl Txn<'_> {
         let Some(entry) = self.history_entry(&bucket.name, name, VersionId::Number(number))? else {
             return Ok(false);
         };
-        let Located::Version(version) = self.locate_entry(&bucket.name, name, entry)? else {
+        let VersionOrMarker::Version(version) = self.locate_entry(&bucket.name, name, entry)?
+        else {
             return Ok(false);
         };
         Ok(version.check_unlocked(bucket, name, now_ms, false).is_err())

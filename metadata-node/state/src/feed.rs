@@ -17,7 +17,7 @@ use crate::txn::decode;
 /// instead.
 const MAX_ITEMS: usize = 131_072;
 /// Number of items per page. A page may exceed it to end on an entry boundary.
-const PAGE: usize = 8192;
+const ITEMS_PER_PAGE: usize = 8192;
 
 /// Ring buffer that holds every feed item with a Raft index above `base`.
 pub(crate) struct FeedRing {
@@ -92,7 +92,7 @@ impl FeedRing {
 
         // Exceeding the limit doubles the capacity, and a ring eventually touches all of it. Give the excess
         // back.
-        self.entries.shrink_to(MAX_ITEMS + PAGE);
+        self.entries.shrink_to(MAX_ITEMS + ITEMS_PER_PAGE);
     }
 
     /// Returns the items after `position`, or `None` if `position` has been evicted or is in the future.
@@ -121,7 +121,7 @@ impl FeedRing {
         for (index, item) in self.entries.range(start..) {
             let index = *index;
             // A page ends only on a Raft entry boundary.
-            if items.len() >= PAGE && index != reached {
+            if items.len() >= ITEMS_PER_PAGE && index != reached {
                 more = true;
                 break;
             }
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ring_is_bounded_by_whole_entries() {
+    fn ring_evicts_whole_entries() {
         let mut ring = FeedRing::new(0);
         for i in 1..=40u64 {
             ring.push(i, (0..4096).map(chunk));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_ring_is_bounded_and_is_ignored_unless_it_ends_at_the_applied_entry() {
+    fn stored_ring_is_bounded_and_ignored_if_stale() {
         let store = wmall_kv::MemoryStore::default();
         let mut ring = FeedRing::new(0);
         for index in 1..=6 {

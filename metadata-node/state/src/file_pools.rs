@@ -22,9 +22,9 @@ const MAX_BUCKETS: usize = 256;
 const MIN_RATE: u64 = 1 << 10;
 
 /// The pool to which each bucket has moved a file, keyed by the bucket's `made_at`.
-pub(crate) type Placement = BTreeMap<u64, PoolId>;
+pub(crate) type PoolByBucket = BTreeMap<u64, PoolId>;
 
-pub(crate) fn placement(txn: &Txn<'_>, file: &FileId) -> Result<Placement, StoreError> {
+pub(crate) fn placement(txn: &Txn<'_>, file: &FileId) -> Result<PoolByBucket, StoreError> {
     Ok(txn.get(&keys::placement(file))?.unwrap_or_default())
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn unneeded_pools(
     txn: &Txn<'_>,
     file: &FileId,
     record: &FileRecord,
-    placement: &Placement,
+    placement: &PoolByBucket,
 ) -> Result<Vec<PoolId>, StoreError> {
     let prefix = keys::references(file);
     let mut unneeded = record.pools.clone();

@@ -34,7 +34,7 @@ pub(crate) struct BucketHistory {
 /// The version id, tags and lock of an object or a removed version. Not stored if all have their
 /// default values.
 #[derive(Default, PartialEq, Encode, Decode)]
-pub(crate) struct Labels {
+pub(crate) struct VersionLabels {
     pub(crate) id: VersionId,
     pub(crate) tags: Tags,
     pub(crate) lock: ObjectLock,
@@ -54,13 +54,13 @@ pub(crate) struct StoredVersion {
     /// The key of the object or the removed version.
     pub(crate) key: Vec<u8>,
     pub(crate) record: ObjectRecord,
-    pub(crate) labels: Labels,
+    pub(crate) labels: VersionLabels,
     /// `None` for the current object.
     pub(crate) entry: Option<HistoryEntry>,
 }
 
 /// The result of looking up a version: a version with content, or a delete marker.
-pub(crate) enum Located {
+pub(crate) enum VersionOrMarker {
     Version(StoredVersion),
     Marker(HistoryEntry),
 }
@@ -83,7 +83,7 @@ impl Txn<'_> {
         Ok((self.versioning(bucket)? != Versioning::Off).then_some(id))
     }
 
-    pub(crate) fn labels(&self, owner: &[u8]) -> Result<Labels, StoreError> {
+    pub(crate) fn labels(&self, owner: &[u8]) -> Result<VersionLabels, StoreError> {
         Ok(self.get(&keys::labels(owner))?.unwrap_or_default())
     }
 
@@ -99,7 +99,7 @@ impl Txn<'_> {
 
     /// Returns the lowest unused version number that is at least `least` and above a name's whole
     /// history.
-    pub(crate) fn number_on_top(
+    pub(crate) fn number_above_history(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -150,9 +150,9 @@ impl Txn<'_> {
         bucket: &BucketName,
         name: &ObjectName,
         entry: HistoryEntry,
-    ) -> Result<Located, StoreError> {
+    ) -> Result<VersionOrMarker, StoreError> {
         if entry.marker_ms.is_some() {
-            return Ok(Located::Marker(entry));
+            return Ok(VersionOrMarker::Marker(entry));
         }
 
         let key = keys::trash(bucket, name, entry.number);
@@ -163,7 +163,7 @@ impl Txn<'_> {
             ))
         };
         let record = self.get::<TrashRecord>(&key)?.ok_or_else(missing)?.object;
-        Ok(Located::Version(StoredVersion {
+        Ok(VersionOrMarker::Version(StoredVersion {
             labels: self.labels(&key)?,
             key,
             record,
@@ -180,12 +180,12 @@ impl Txn<'_> {
             name,
             version,
         }: &VersionRef,
-    ) -> Result<Option<Located>, StoreError> {
+    ) -> Result<Option<VersionOrMarker>, StoreError> {
         let key = keys::object(bucket, name);
         if let Some(record) = self.get(&key)? {
             let labels = self.labels(&key)?;
             if version.is_none_or(|id| id == labels.id) {
-                return Ok(Some(Located::Version(StoredVersion {
+                return Ok(Some(VersionOrMarker::Version(StoredVersion {
                     key,
                     record,
                     labels,

@@ -454,7 +454,7 @@ pub(crate) const TOKENS: &[u8] = b"j";
 pub(crate) const USERS: &[u8] = b"i";
 pub(crate) const REVOKED: &[u8] = b"v";
 /// Key prefix of the audit log.
-pub(crate) const ACTS: &[u8] = b"z";
+pub(crate) const AUDIT_RECORDS: &[u8] = b"z";
 
 pub(crate) fn token(id: &TokenId) -> Vec<u8> {
     key(b'j', &[&id.0])
@@ -475,7 +475,7 @@ pub(crate) fn revoked(actor: &Actor) -> Vec<u8> {
     )
 }
 
-pub(crate) fn act(number: u64) -> Vec<u8> {
+pub(crate) fn audit_record(number: u64) -> Vec<u8> {
     key(b'z', &[&number.to_be_bytes()])
 }
 

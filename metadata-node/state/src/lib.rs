@@ -96,7 +96,7 @@ impl State {
         self.derived.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn changing(&self) -> MutexGuard<'_, ()> {
+    fn lock_changes(&self) -> MutexGuard<'_, ()> {
         self.changing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -147,10 +147,10 @@ impl State {
     /// `disks`.
     pub fn feed(&self, (epoch, position): (u64, u64), disks: &[DiskId]) -> (u64, FeedPage) {
         let derived = self.read();
-        let now = derived.counters.feed_epoch;
-        if now != epoch {
+        let current_epoch = derived.counters.feed_epoch;
+        if current_epoch != epoch {
             return (
-                now,
+                current_epoch,
                 FeedPage::Behind {
                     position: derived.index(),
                 },
@@ -169,7 +169,7 @@ impl State {
                 row.is_none_or(|r| r.holders().any(|(_, disk)| disks.contains(&disk)))
             }
         });
-        (now, page)
+        (current_epoch, page)
     }
 
     /// Returns the cluster map in wire format. Each version is encoded once, outside the lock.
@@ -226,10 +226,10 @@ impl State {
         mut each: impl FnMut(&[u8], &[u8]) -> std::io::Result<()>,
     ) -> Result<Applied, DumpError> {
         let _dumping = self.dumps.read().unwrap_or_else(PoisonError::into_inner);
-        let still = self.changing();
+        let change_guard = self.lock_changes();
         let pairs = self.store.freeze_all()?;
         let applied = self.applied();
-        drop(still);
+        drop(change_guard);
 
         for pair in pairs {
             let (key, value) = pair?;
@@ -244,11 +244,11 @@ impl State {
         &self,
         pairs: impl Iterator<Item = Result<Pair, StoreError>>,
     ) -> Result<(), StoreError> {
-        let _alone = self.dumps.write().unwrap_or_else(PoisonError::into_inner);
+        let _dump_guard = self.dumps.write().unwrap_or_else(PoisonError::into_inner);
         // Leftovers of an earlier load may be large. Remove them before taking the lock that blocks applying.
         self.store.tidy();
-        let still = self.changing();
-        let beside = self.store.beside()?;
+        let change_guard = self.lock_changes();
+        let new_store = self.store.beside()?;
 
         let mut batch = Vec::new();
         let mut bytes = 0;
@@ -257,22 +257,22 @@ impl State {
             bytes += key.len() + value.len();
             batch.push((key, Some(value)));
             if bytes >= wmall_kv::BULK_BYTES {
-                beside.apply(&batch.drain(..).collect())?;
+                new_store.apply(&batch.drain(..).collect())?;
                 bytes = 0;
             }
         }
-        beside.apply(&Changes::from_iter(batch))?;
-        beside.flush();
+        new_store.apply(&Changes::from_iter(batch))?;
+        new_store.flush();
 
-        let loaded = Derived::load(&*beside)?;
-        drop(beside);
+        let loaded = Derived::load(&*new_store)?;
+        drop(new_store);
 
         let mut derived = self.write();
         self.store.swap_in()?;
         *derived = loaded;
         self.publish_clock(derived.counters.clock);
         drop(derived);
-        drop(still);
+        drop(change_guard);
 
         self.store.tidy();
         Ok(())
@@ -293,7 +293,7 @@ impl State {
     /// invalidates the feed positions of all data nodes, and raises the cluster map version above any that
     /// was handed out.
     pub fn begin_again(&self, members: Membership) -> Result<(), StoreError> {
-        let _still = self.changing();
+        let _change_guard = self.lock_changes();
         let mut derived = self.write();
 
         derived.applied.membership.membership = members;

@@ -24,7 +24,7 @@ use crate::{State, keys};
 const MAX_INLINE_RELEASE: u64 = 32;
 
 /// Maximum number of queued lists that the garbage collector reads per call.
-const PAGE: usize = 256;
+const LISTS_PER_PAGE: usize = 256;
 
 /// Stored form of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -36,7 +36,7 @@ pub(crate) struct StoredFile {
 
 /// An orphaned chunk list that is queued for release.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Release {
+pub(crate) struct QueuedRelease {
     /// Pools in which the list holds references.
     pub(crate) pools: Vec<PoolId>,
     /// Number of chunks in the list.
@@ -54,11 +54,11 @@ pub(crate) fn list_lengths(record: &FileRecord) -> impl Iterator<Item = u64> + u
 }
 
 /// Counts the occurrences of each chunk ID.
-pub(crate) fn places(ids: &[ChunkId]) -> std::collections::BTreeMap<ChunkId, u64> {
-    let mut places = std::collections::BTreeMap::new();
+pub(crate) fn count_occurrences(ids: &[ChunkId]) -> std::collections::BTreeMap<ChunkId, u64> {
+    let mut counts = std::collections::BTreeMap::new();
     ids.iter()
-        .for_each(|id| *places.entry(*id).or_insert(0) += 1);
-    places
+        .for_each(|id| *counts.entry(*id).or_insert(0) += 1);
+    counts
 }
 
 impl Context<'_> {
@@ -84,7 +84,7 @@ impl Context<'_> {
 
         self.txn.put(
             keys::release(list),
-            &Release {
+            &QueuedRelease {
                 pools: pools.to_vec(),
                 chunks,
             },
@@ -96,7 +96,7 @@ impl Context<'_> {
     pub(crate) fn release_lists(&mut self, lists: &[u64]) -> Outcome {
         for &list in lists {
             let key = keys::release(list);
-            let Some(release) = self.txn.get::<Release>(&key)? else {
+            let Some(release) = self.txn.get::<QueuedRelease>(&key)? else {
                 continue;
             };
             self.release_list(list, &release.pools)?;
@@ -107,7 +107,7 @@ impl Context<'_> {
 
     fn release_list(&mut self, list: u64, pools: &[PoolId]) -> Result<(), StoreError> {
         let ids: Vec<ChunkId> = self.txn.get(&keys::list(list))?.unwrap_or_default();
-        for (chunk, places) in places(&ids) {
+        for (chunk, places) in count_occurrences(&ids) {
             for &pool in pools {
                 self.release_chunk(pool, &chunk, places)?;
             }
@@ -121,15 +121,15 @@ impl State {
     /// Returns lists that are queued for release, with at most `chunks` chunks in total. Always returns at
     /// least one if any is queued.
     pub fn waiting_lists(&self, chunks: u64) -> Result<Vec<u64>, StoreError> {
-        let _one_index = self.read();
+        let _read_guard = self.read();
         let mut lists = Vec::new();
         let mut left = chunks;
 
-        for (key, value) in self.store.scan(keys::RELEASES, None, PAGE)? {
+        for (key, value) in self.store.scan(keys::RELEASES, None, LISTS_PER_PAGE)? {
             let Some(list) = keys::parse_release(&key) else {
                 continue;
             };
-            let release: Release = decode(&value)?;
+            let release: QueuedRelease = decode(&value)?;
             let work = release.chunks * release.pools.len() as u64;
             if work > left && !lists.is_empty() {
                 break;

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn recent_versions_get_a_delta_and_unknown_ones_do_not() {
+    fn only_recent_versions_get_a_delta() {
         let mut recent = RecentDeltas::new(10);
         let mut map = map(16);
         let key = |n| (PoolId(1), PgId(n));
@@ -151,9 +151,9 @@ mod tests {
 
         for known in &versions[..4] {
             let changes = recent.since(known.version, &map).unwrap();
-            let mut brought_up = known.clone();
-            assert!(brought_up.change(changes));
-            assert_eq!(brought_up, map, "from {}", known.version);
+            let mut updated = known.clone();
+            assert!(updated.change(changes));
+            assert_eq!(updated, map, "from {}", known.version);
         }
 
         assert_eq!(recent.since(12, &map).unwrap().rows.len(), 1);

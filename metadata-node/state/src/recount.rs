@@ -17,11 +17,11 @@ use wmall_proto::pool::{Bucket, Pool};
 use wmall_proto::{ChunkId, DiskId, FileId, PoolId};
 
 use self::references::References;
-use crate::commands::grants::Policy;
+use crate::commands::grants::GrantPolicy;
 use crate::commands::multipart::StoredMultipart;
 use crate::derived::{Counters, PoolCounters};
 use crate::keys;
-use crate::lists::{Release, StoredFile, list_lengths};
+use crate::lists::{QueuedRelease, StoredFile, list_lengths};
 use crate::staged::StagedPart;
 use crate::txn::decode;
 
@@ -45,7 +45,7 @@ pub struct Audit {
 
 /// Recounted totals of one bucket.
 #[derive(Clone, Copy, Default)]
-struct Contents {
+struct BucketTotals {
     objects: u64,
     bytes: u64,
     /// Number of noncurrent versions. `trash_bytes` is their total size.
@@ -78,13 +78,13 @@ pub struct Auditor {
     /// Whether the index of references is complete.
     is_indexed: bool,
     buckets: BTreeMap<String, Bucket>,
-    contents: BTreeMap<String, Contents>,
+    contents: BTreeMap<String, BucketTotals>,
     tickets: BTreeMap<DiskId, u64>,
     condemned: u64,
     groups: u64,
     events: u64,
     /// By audit record number: the record's hash, and the previous hash that it states.
-    acts: BTreeMap<u64, ([u8; 32], [u8; 32])>,
+    audit_hashes: BTreeMap<u64, ([u8; 32], [u8; 32])>,
 }
 
 impl Auditor {
@@ -108,7 +108,7 @@ impl Auditor {
             Some(b'f') => self.take_file(FileId(digest(1)?), &decode(value)?),
             Some(b'l') => self.references.add_list(number(1)?, decode(value)?),
             Some(b'R') => {
-                let Release { pools, chunks } = decode(value)?;
+                let QueuedRelease { pools, chunks } = decode(value)?;
                 self.references.add_owner(number(1)?, chunks, &pools);
             }
             Some(b'u') => {
@@ -185,7 +185,8 @@ impl Auditor {
             }
             Some(b'z') => {
                 let line: AuditRecord = decode(value)?;
-                self.acts.insert(line.number, (line.hash(), line.before));
+                self.audit_hashes
+                    .insert(line.number, (line.hash(), line.before));
             }
             Some(b'P') => self.references.names.count(decode::<Part>(value)?.file),
             Some(b'm') => {
@@ -193,7 +194,7 @@ impl Auditor {
                 *self.multipart_bytes.entry(upload.made_at).or_default() += upload.bytes;
             }
             Some(b'F') => self.references.indexed.count(FileId(digest(1)?)),
-            Some(b'D') => self.is_indexed = decode::<Policy>(value)?.cursor.is_none(),
+            Some(b'D') => self.is_indexed = decode::<GrantPolicy>(value)?.cursor.is_none(),
             Some(b'h') => self.events += 1,
             Some(b'w') => self.condemned += 1,
             Some(b'g') => self.groups += decode::<u64>(value)?,
@@ -271,10 +272,10 @@ impl Auditor {
             c.events.min(wmall_proto::event::MAX_EVENTS),
             self.events,
         );
-        check("audit log records", c.acts, self.acts.len() as u64);
+        check("audit log records", c.acts, self.audit_hashes.len() as u64);
         let mut last = [0; 32];
         let broken = self
-            .acts
+            .audit_hashes
             .values()
             .filter(|(hash, before)| std::mem::replace(&mut last, *hash) != *before);
         check(
@@ -329,7 +330,7 @@ impl Auditor {
                 counted.trash_bytes,
             );
 
-            let meant = |part: &StagedPart| {
+            let is_in_bucket = |part: &StagedPart| {
                 part.bucket
                     .as_ref()
                     .is_some_and(|(b, made)| b.as_str() == name && *made == bucket.made_at)
@@ -337,7 +338,7 @@ impl Auditor {
             let staged = self
                 .parts
                 .iter()
-                .filter(|part| meant(part))
+                .filter(|part| is_in_bucket(part))
                 .map(|part| part.bytes());
             let staged = staged.chain(self.multipart_bytes.get(&bucket.made_at).copied());
             check(
@@ -359,22 +360,26 @@ impl Auditor {
     }
 
     fn check_pools(&self, check: &mut impl FnMut(&str, u64, u64)) {
-        for (pool, says) in &self.counters.pools {
+        for (pool, expected) in &self.counters.pools {
             let counted = self.pools.get(pool).copied().unwrap_or_default();
             check(
                 &format!("chunks in pool {}", pool.0),
-                says.chunks,
+                expected.chunks,
                 counted.chunks,
             );
             check(
                 &format!("bytes in pool {}", pool.0),
-                says.bytes,
+                expected.bytes,
                 counted.bytes,
             );
 
-            let digests = says.chunks * self.striped.get(pool).copied().unwrap_or(0);
-            let there = self.digests.get(pool).copied().unwrap_or(0);
-            check(&format!("shard digests in pool {}", pool.0), digests, there);
+            let digests = expected.chunks * self.striped.get(pool).copied().unwrap_or(0);
+            let counted_digests = self.digests.get(pool).copied().unwrap_or(0);
+            check(
+                &format!("shard digests in pool {}", pool.0),
+                digests,
+                counted_digests,
+            );
         }
 
         check(

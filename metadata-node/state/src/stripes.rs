@@ -19,7 +19,8 @@ impl Context<'_> {
     /// `held`, which have receipts, the digest must be known and match any that is already stored.
     pub(crate) fn check_digests(
         &self,
-        (pool, scheme): (PoolId, Scheme),
+        pool: PoolId,
+        scheme: Scheme,
         chunk: &ChunkId,
         digests: &[PieceDigest],
         held: &[u8],
@@ -40,10 +41,10 @@ impl Context<'_> {
             return Ok(());
         }
 
-        let bound: Option<Vec<PieceDigest>> = self.txn.get(&keys::digests(pool, chunk))?;
+        let stored: Option<Vec<PieceDigest>> = self.txn.get(&keys::digests(pool, chunk))?;
         let differs = |slot: &&u8| {
             let slot = usize::from(**slot);
-            let known = bound.as_deref().unwrap_or_default();
+            let known = stored.as_deref().unwrap_or_default();
             let known = known.get(slot).filter(|d| **d != UNKNOWN_DIGEST);
             digests[slot] == UNKNOWN_DIGEST || known.is_some_and(|known| *known != digests[slot])
         };
@@ -66,16 +67,16 @@ impl Context<'_> {
         digest: &PieceDigest,
     ) -> Result<bool, Refusal> {
         let key = keys::digests(pool, chunk);
-        let Some(mut bound): Option<Vec<PieceDigest>> = self.txn.get(&key)? else {
+        let Some(mut stored): Option<Vec<PieceDigest>> = self.txn.get(&key)? else {
             return Ok(*digest == chunk.0);
         };
-        let Some(known) = bound.get_mut(usize::from(slot)) else {
+        let Some(known) = stored.get_mut(usize::from(slot)) else {
             return Ok(false);
         };
 
         if *known == UNKNOWN_DIGEST {
             *known = *digest;
-            self.txn.put(key, &bound);
+            self.txn.put(key, &stored);
             return Ok(true);
         }
         Ok(known == digest)
@@ -86,7 +87,7 @@ impl State {
     /// Returns whether the committed digest of this shard differs from the reported one. False if the
     /// committed digest is unknown.
     pub fn contradicts(&self, piece: &DoubtedPiece) -> Result<bool, StoreError> {
-        let _one_index = self.read();
+        let _read_guard = self.read();
         let committed = self.digests(piece.key.pool, &piece.key.chunk)?;
         let committed = committed.get(usize::from(piece.slot));
         Ok(committed.is_some_and(|digest| *digest != UNKNOWN_DIGEST && *digest != piece.digest))

@@ -8,7 +8,7 @@ use wmall_kv::{Changes, Store, StoreError};
 use wmall_proto::codec;
 
 /// Number of keys read per scan.
-const PAGE: usize = 256;
+const KEYS_PER_SCAN: usize = 256;
 /// Maximum number of entries in the read cache, and maximum size in bytes of a cached value.
 const READ_CACHE_ENTRIES: usize = 8192;
 const MAX_CACHED_VALUE_BYTES: usize = 256;
@@ -21,7 +21,7 @@ pub(crate) struct Txn<'a> {
     pending: Changes,
     /// Read cache. The database does not change during a batch, and a command often reads a key once to
     /// validate and again to update it.
-    read: RefCell<Changes>,
+    read_cache: RefCell<Changes>,
 }
 
 impl<'a> Txn<'a> {
@@ -30,12 +30,12 @@ impl<'a> Txn<'a> {
             store,
             kept: Changes::new(),
             pending: Changes::new(),
-            read: RefCell::default(),
+            read_cache: RefCell::default(),
         }
     }
 
     pub(crate) fn get<T: Decode<()>>(&self, key: &[u8]) -> Result<Option<T>, StoreError> {
-        let mut read = self.read.borrow_mut();
+        let mut read = self.read_cache.borrow_mut();
         if let Some(known) = self
             .pending
             .get(key)
@@ -65,7 +65,7 @@ impl<'a> Txn<'a> {
         let mut last = None;
         let mut after = None;
         loop {
-            let page = self.store.scan(prefix, after.as_deref(), PAGE)?;
+            let page = self.store.scan(prefix, after.as_deref(), KEYS_PER_SCAN)?;
             let Some((end, _)) = page.last() else { break };
             after = Some(end.clone());
             let stays = |key: &Vec<u8>| match self.pending.get(key).or_else(|| self.kept.get(key)) {
@@ -109,9 +109,9 @@ impl<'a> Txn<'a> {
         let mut after = start.map(<[u8]>::to_vec);
         let changed = |key: &Vec<u8>| self.pending.get(key).or_else(|| self.kept.get(key));
         while found.len() < limit {
-            let page = self
-                .store
-                .scan(prefix, after.as_deref(), PAGE.min(limit.max(8)))?;
+            let page =
+                self.store
+                    .scan(prefix, after.as_deref(), KEYS_PER_SCAN.min(limit.max(8)))?;
             let Some((end, _)) = page.last() else { break };
             after = Some(end.clone());
             found.extend(
@@ -143,7 +143,7 @@ impl<'a> Txn<'a> {
         let mut found = std::collections::BTreeSet::new();
         let mut after = crate::keys::below(low);
         'pages: loop {
-            let page = self.store.scan(prefix, Some(&after), PAGE)?;
+            let page = self.store.scan(prefix, Some(&after), KEYS_PER_SCAN)?;
             let Some((end, _)) = page.last() else { break };
             after.clone_from(end);
             for (key, _) in page {
@@ -233,7 +233,7 @@ pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, StoreError> {
 }
 
 /// Calls `visit` for every pair whose key has `prefix`, reading a page at a time.
-pub(crate) fn each(
+pub(crate) fn for_each_pair(
     store: &dyn Store,
     prefix: &[u8],
     mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,

@@ -13,13 +13,13 @@ use wmall_proto::share::{Bounds, Refusal, ShareKind, Standing};
 use wmall_proto::{ErrorCode, PoolId, RpcError, UploadId};
 
 use crate::keys;
-use crate::txn::{decode, each};
+use crate::txn::{decode, for_each_pair};
 
 const MIB: u64 = 1 << 20;
 
 /// Limits on the metadata bytes of staged parts, in total and per principal. A file of four million chunks
 /// needs about 135 MB, whatever its scheme.
-const WAITING: Bounds = Bounds {
+const STAGED_PART_LIMITS: Bounds = Bounds {
     room: 2048 * MIB,
     most: 512 * MIB,
     kept: 768 * MIB,
@@ -40,7 +40,7 @@ pub(crate) struct PartOwner {
 
 /// Totals of one principal's staged parts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Own {
+struct PrincipalTotals {
     bytes: u64,
     /// Number of staged parts, by upload.
     uploads: BTreeMap<(UploadId, PoolId), u32>,
@@ -53,13 +53,13 @@ pub(crate) struct WaitingParts {
     room: u64,
     /// Bytes charged to the reserve for nodes and operators.
     reserve: u64,
-    holders: BTreeMap<Actor, Own>,
+    holders: BTreeMap<Actor, PrincipalTotals>,
 }
 
 impl WaitingParts {
     pub(crate) fn load(store: &dyn Store) -> Result<Self, StoreError> {
         let mut waiting = Self::default();
-        each(store, keys::PART_OWNERS, |key, value| {
+        for_each_pair(store, keys::PART_OWNERS, |key, value| {
             let damaged =
                 || StoreError("the key of a staged part's owner record is corrupt".into());
             let (upload, pool, _) = keys::parse_upload_part(key).ok_or_else(damaged)?;
@@ -94,7 +94,8 @@ impl WaitingParts {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(HINT));
         }
 
-        let part = WAITING.admit(self.standing(owner), owner.role.is_privileged(), bytes);
+        let part =
+            STAGED_PART_LIMITS.admit(self.standing(owner), owner.role.is_privileged(), bytes);
         match part {
             Ok(part) => {
                 let reserved = part == ShareKind::Reserve;
@@ -108,7 +109,7 @@ impl WaitingParts {
                 let reason = format!(
                     "the unfinished uploads of {owner} would exceed the per-user limit of {} bytes of \
                          metadata",
-                    WAITING.most
+                    STAGED_PART_LIMITS.most
                 );
                 Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(HINT))
             }
@@ -116,7 +117,7 @@ impl WaitingParts {
                 let reason = format!(
                     "too many unfinished uploads: the cluster's budget of {} bytes for their metadata \
                          is nearly used up",
-                    WAITING.room
+                    STAGED_PART_LIMITS.room
                 );
                 Err(RpcError::new(ErrorCode::Busy, reason).hint("try again later"))
             }
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_bounded_by_holder_and_then_for_all() {
+    fn staged_bytes_have_per_user_and_total_limits() {
         let mut waiting = WaitingParts::default();
         let hoarder = actor(Role::Client, "hoarder");
         let mut add = |who: &Actor, n: u64, mib: u64| {
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn uploads_are_counted_and_one_that_ends_makes_room() {
+    fn finished_upload_frees_room_under_the_limit() {
         let mut waiting = WaitingParts::default();
         let who = actor(Role::Client, "many");
         let mut parts = Vec::new();

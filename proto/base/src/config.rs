@@ -70,9 +70,9 @@ fn load_with<T: DeserializeOwned>(
     path: &Path,
     variables: Vec<(String, String)>,
 ) -> Result<T, ConfigError> {
-    let shown = path.display().to_string();
+    let display_path = path.display().to_string();
     let text = crate::text::read(path).map_err(|source| ConfigError::Read {
-        path: shown.clone(),
+        path: display_path.clone(),
         source,
     })?;
 
@@ -84,7 +84,7 @@ fn load_with<T: DeserializeOwned>(
             .count()
             + 1;
         ConfigError::Parse {
-            path: shown.clone(),
+            path: display_path.clone(),
             line,
             why: error.message().to_string(),
         }
@@ -92,10 +92,10 @@ fn load_with<T: DeserializeOwned>(
     let mut table = parse_table(&text).map_err(parse_error)?;
 
     let invalid = |why| ConfigError::Invalid {
-        path: shown.clone(),
+        path: display_path.clone(),
         why,
     };
-    let typed = if renamed::update(&mut table).map_err(invalid)? {
+    let typed = if renamed::convert_all(&mut table).map_err(invalid)? {
         from_table(&table).map_err(|error| invalid(error.message().to_string()))
     } else {
         // Parse the text directly, because only then do errors carry a line number.
@@ -107,7 +107,7 @@ fn load_with<T: DeserializeOwned>(
 
     let names: Vec<String> = variables.iter().map(|(name, _)| name.clone()).collect();
     for (name, value) in variables {
-        overlay(&mut table, &name, &value)?;
+        apply_override(&mut table, &name, &value)?;
     }
     from_table(&table).map_err(|error| match typed {
         // If the file alone is invalid too, report that error, which has a line number.
@@ -157,9 +157,9 @@ pub struct Setting {
 
 /// Returns every effective setting of a configuration file, including defaults and environment overrides.
 pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Setting>, ConfigError> {
-    let counts =
+    let effective =
         Table::try_from(load::<T>(path)?).map_err(|e| ConfigError::Write(e.to_string()))?;
-    let written = flat(&load_file::<Table>(path)?);
+    let in_file = flat(&load_file::<Table>(path)?);
     let variables: Vec<String> = std::env::vars()
         .filter_map(|(name, _)| key_of(&name))
         .collect();
@@ -171,7 +171,7 @@ pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Sett
         {
             Origin::Environment
         }
-        key if written.iter().any(|(known, _)| known == key) => Origin::File,
+        key if in_file.iter().any(|(known, _)| known == key) => Origin::File,
         _ => Origin::Default,
     };
     let setting = |(key, value): (String, String)| Setting {
@@ -179,7 +179,7 @@ pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Sett
         key,
         value,
     };
-    Ok(flat(&counts).into_iter().map(setting).collect())
+    Ok(flat(&effective).into_iter().map(setting).collect())
 }
 
 /// Returns the dotted key that an environment variable overrides, if any.
@@ -216,7 +216,7 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
     head: &[&str],
     shown: &[&str],
 ) -> Result<String, ConfigError> {
-    let whole = Table::try_from(value).map_err(unwritten)?;
+    let whole = Table::try_from(value).map_err(serialize_error)?;
     let reads_the_same = |table: &Table| {
         let read: Option<T> = from_table(table).ok();
         read.and_then(|value| Table::try_from(&value).ok())
@@ -226,7 +226,7 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
     render(&whole, &reads_the_same, head, shown)
 }
 
-fn unwritten(error: toml::ser::Error) -> ConfigError {
+fn serialize_error(error: toml::ser::Error) -> ConfigError {
     ConfigError::Write(error.to_string())
 }
 
@@ -239,26 +239,26 @@ fn render(
 ) -> Result<String, ConfigError> {
     // A key holds its default if the configuration parses to the same value without it.
     let mut table = whole.clone();
-    let mut left_out = Vec::new();
+    let mut omitted = Vec::new();
     for key in whole.keys() {
         let Some(value) = table.remove(key) else {
             continue;
         };
         if reads_the_same(&table) {
-            left_out.push((key, value));
+            omitted.push((key, value));
             continue;
         }
 
         table.insert(key.clone(), value);
         // Also omit defaults inside sections and inside the tables of an array.
-        for at in 0..inner(&mut table, key).len() {
-            let keys: Vec<String> = inner(&mut table, key)[at].keys().cloned().collect();
+        for at in 0..tables_under(&mut table, key).len() {
+            let keys: Vec<String> = tables_under(&mut table, key)[at].keys().cloned().collect();
             for inside in keys {
-                let Some(value) = inner(&mut table, key)[at].remove(&inside) else {
+                let Some(value) = tables_under(&mut table, key)[at].remove(&inside) else {
                     continue;
                 };
                 if !reads_the_same(&table) {
-                    inner(&mut table, key)[at].insert(inside, value);
+                    tables_under(&mut table, key)[at].insert(inside, value);
                 }
             }
         }
@@ -296,19 +296,19 @@ fn render(
         );
     }
 
-    let commented = left_out
+    let commented = omitted
         .iter()
         .filter(|(key, _)| shown.contains(&key.as_str()));
     text.extend(commented.map(|(key, value)| format!("# {key} = {value}\n")));
     for (key, section) in sections {
         let section = Table::from_iter([(key.clone(), section.clone())]);
-        text += &format!("\n{}", toml::to_string(&section).map_err(unwritten)?);
+        text += &format!("\n{}", toml::to_string(&section).map_err(serialize_error)?);
     }
     Ok(text)
 }
 
 /// Returns the tables under `key`: the section itself, or the tables of an array.
-fn inner<'a>(table: &'a mut Table, key: &str) -> Vec<&'a mut Table> {
+fn tables_under<'a>(table: &'a mut Table, key: &str) -> Vec<&'a mut Table> {
     match table.get_mut(key) {
         Some(Value::Table(inside)) => vec![inside],
         Some(Value::Array(items)) => items.iter_mut().filter_map(Value::as_table_mut).collect(),
@@ -323,15 +323,15 @@ pub fn beside(file: &Path, path: &mut PathBuf) {
 
 /// Applies one environment override. A number in its name selects an array element, as in
 /// `WMALL__DISKS__0__MAX_BYTES`.
-fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError> {
-    let misfit = |why| ConfigError::Environment {
+fn apply_override(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError> {
+    let invalid_variable = |why| ConfigError::Environment {
         variable: name.to_string(),
         why,
     };
     let key = name[ENV_PREFIX.len()..]
         .replace("__", ".")
         .to_ascii_lowercase();
-    let (key, value) = renamed::convert(&key, typed(value)).map_err(misfit)?;
+    let (key, value) = renamed::convert(&key, typed(value)).map_err(invalid_variable)?;
 
     let mut path = key.split('.');
     let Some(last) = path.next_back() else {
@@ -349,7 +349,8 @@ fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError
                 .and_then(|index| entries.get_mut(index.parse::<usize>().ok()?)),
             other => Some(other),
         };
-        let no_section = || misfit(format!("{section} is not a section, or has no such entry"));
+        let no_section =
+            || invalid_variable(format!("{section} is not a section, or has no such entry"));
         place = next.and_then(Value::as_table_mut).ok_or_else(no_section)?;
     }
 
@@ -398,7 +399,7 @@ mod tests {
     const GOOD: &str = "name = \"a\"\n[ops]\nport = 1\n";
 
     #[test]
-    fn an_error_names_its_line() {
+    fn parse_error_reports_its_line() {
         for (text, expected) in [
             ("name = \"a\"\n[ops]\nport = \"x\"\n", 3),
             ("name = \"a\"\n[ops]\nport = 1\nprot = 2\n", 4),
@@ -414,7 +415,7 @@ mod tests {
     /// A configuration with defaults at every depth.
     #[derive(Debug, Default, Serialize, Deserialize, PartialEq)]
     #[serde(default)]
-    struct Deep {
+    struct NestedConfig {
         name: String,
         weight: u32,
         grace: u32,
@@ -431,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn a_section_in_a_section_keeps_its_place() {
+    fn nested_sections_round_trip() {
         type Sections = BTreeMap<String, BTreeMap<String, BTreeMap<String, u16>>>;
         let inner = BTreeMap::from([("tls".into(), BTreeMap::from([("port".into(), 1)]))]);
         let sections = Sections::from([("ops".into(), inner)]);
@@ -449,28 +450,28 @@ mod tests {
             path: path.into(),
             size,
         };
-        let value = Deep {
+        let value = NestedConfig {
             name: "a".into(),
             ops: Some(Section { port: 7 }),
             disks: vec![disk("x", 0), disk("y", 3)],
             log: disk("z", 0),
-            ..Deep::default()
+            ..NestedConfig::default()
         };
 
         let text = to_text(&value, &["Of a test."], &["grace"]).unwrap();
         let expected = "# Of a test.\nname = \"a\"\ndisks = [\n    { path = \"x\" },\n    \
                         { path = \"y\", size = 3 },\n]\nops.port = 7\nlog.path = \"z\"\n# grace = 0\n";
         assert_eq!(text, expected);
-        assert_eq!(toml::from_str::<Deep>(&text).unwrap(), value);
+        assert_eq!(toml::from_str::<NestedConfig>(&text).unwrap(), value);
     }
 
     #[test]
-    fn each_setting_says_where_it_comes_from() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a.toml");
+    fn settings_report_their_origin() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a.toml");
         std::fs::write(&path, "name = \"a\"\n[ops]\nport = 7\n").unwrap();
 
-        let all = settings::<Deep>(&path).unwrap();
+        let all = settings::<NestedConfig>(&path).unwrap();
         let shown = |key: &str| {
             let found = all.iter().find(|setting| setting.key == key).unwrap();
             (found.value.as_str(), found.origin)

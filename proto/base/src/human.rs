@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Duration units, largest first: length in milliseconds, singular suffix and plural suffix.
-const SPANS: [(u64, &str, &str); 6] = [
+const DURATION_UNITS: [(u64, &str, &str); 6] = [
     (31_557_600_000, "year", "years"),
     (2_630_016_000, "month", "months"),
     (86_400_000, "day", "days"),
@@ -15,7 +15,7 @@ const SPANS: [(u64, &str, &str); 6] = [
     (1_000, "s", "s"),
 ];
 /// Size units, largest first: power of two and suffix.
-const SIZES: [(u32, &str); 4] = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
+const SIZE_UNITS: [(u32, &str); 4] = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
 
 /// Prints a warning about a user-supplied value, once per process, because a configuration is
 /// parsed several times. Uses stderr, because logging is not set up yet.
@@ -80,7 +80,7 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
 /// Formats a byte count in the largest unit that divides it exactly.
 pub fn show_bytes(bytes: u64) -> String {
     let whole = |(shift, _): &&(u32, &str)| bytes > 0 && bytes.trailing_zeros() >= *shift;
-    SIZES.iter().find(whole).map_or_else(
+    SIZE_UNITS.iter().find(whole).map_or_else(
         || bytes.to_string(),
         |(shift, unit)| format!("{}{unit}", bytes >> shift),
     )
@@ -90,7 +90,7 @@ pub fn show_bytes(bytes: u64) -> String {
 ///
 /// Units may have any letter case, except that `m` is minutes and `M` is months. `M` prints a warning.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let mut normal = String::new();
+    let mut normalized = String::new();
     let mut number = "";
     let mut months = None;
     let mut rest = text.trim();
@@ -101,15 +101,15 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         let (word, after) = rest.split_at(end);
         if word == "M" {
             months = Some(number.trim());
-            normal += word;
+            normalized += word;
         } else {
-            normal += &word.to_lowercase();
+            normalized += &word.to_lowercase();
         }
         number = word;
         rest = after;
     }
 
-    let parsed = humantime::parse_duration(&normal).map_err(|_| {
+    let parsed = humantime::parse_duration(&normalized).map_err(|_| {
         format!("{text:?} is not a duration; write it with a unit, like 500ms, 10min or 14days")
     })?;
     if let Some(n) = months {
@@ -128,7 +128,7 @@ pub fn parse_ms(text: &str) -> Result<u64, String> {
 /// Formats milliseconds in the largest unit that divides them exactly.
 pub fn show_ms(ms: u64) -> String {
     let whole = |(unit, _, _): &&(u64, &str, &str)| ms > 0 && ms.is_multiple_of(*unit);
-    match SPANS.iter().find(whole) {
+    match DURATION_UNITS.iter().find(whole) {
         Some((unit, one, _)) if ms == *unit => format!("1{one}"),
         Some((unit, _, many)) => format!("{}{many}", ms / unit),
         None => format!("{ms}ms"),
@@ -162,16 +162,16 @@ pub mod size {
     /// The accepted forms of a size. An environment variable that contains only digits arrives as a number.
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "a size such as \"64GiB\", or a number of bytes")]
-    enum Written {
+    enum SizeInput {
         Bytes(u64),
         Text(String),
     }
 
     /// Deserializes a size string or a plain number into bytes.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-        match Written::deserialize(deserializer)? {
-            Written::Bytes(bytes) => Ok(bytes),
-            Written::Text(text) => super::parse_bytes(&text).map_err(serde::de::Error::custom),
+        match SizeInput::deserialize(deserializer)? {
+            SizeInput::Bytes(bytes) => Ok(bytes),
+            SizeInput::Text(text) => super::parse_bytes(&text).map_err(serde::de::Error::custom),
         }
     }
 }
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shown_values_read_as_they_were() {
+    fn formatted_values_round_trip() {
         for (bytes, shown) in [
             (0, "0"),
             (1, "1"),
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_and_durations_are_read_as_people_type_them() {
+    fn units_accept_any_case_and_spacing() {
         for (text, bytes) in [
             ("10GB", 10_000_000_000),
             ("10 GB", 10_000_000_000),
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn other_spellings_are_read_and_nonsense_is_not() {
+    fn unit_aliases_parse_and_invalid_text_fails() {
         assert_eq!(
             (parse_bytes("64K"), parse_bytes("4MiB")),
             (Ok(65_536), Ok(4 << 20))

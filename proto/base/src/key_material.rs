@@ -7,7 +7,7 @@ use std::path::Path;
 /// Maximum size of a key file. Larger files are not inspected.
 const MAX_BYTES: u64 = 128 << 10;
 /// The start of the first line of each kind of key file.
-const HEADS: [&str; 7] = [
+const KEY_FILE_PREFIXES: [&str; 7] = [
     "wmall ed25519 secret key ",
     "wmall member secret 1",
     "wmall address secret 1",
@@ -29,7 +29,7 @@ fn is_key(bytes: &[u8]) -> bool {
         .any(|line| line.starts_with("-----BEGIN ") && line.ends_with("PRIVATE KEY-----"))
         || lines
             .next()
-            .is_some_and(|first| HEADS.iter().any(|head| first.starts_with(head)))
+            .is_some_and(|first| KEY_FILE_PREFIXES.iter().any(|head| first.starts_with(head)))
 }
 
 /// Fails if `path` holds a key, a keyring, a keystore or a credential, or cannot be read to rule that out.
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_recognised_however_an_editor_saved_it() {
+    fn keys_are_recognised_in_any_text_encoding() {
         let pem = "-----BEGIN CERTIFICATE-----\nAA\n-----BEGIN EC PRIVATE KEY-----\n";
         for key in [
             "wmall member secret 1\n00\n",

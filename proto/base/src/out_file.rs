@@ -25,18 +25,18 @@ pub const MAX_NAME_PREFIX_BYTES: usize = 200;
 const MAX_LINKS: usize = 40;
 
 /// Temporary files and directories that this process has created and not yet published or removed.
-static UNFINISHED: Mutex<Unfinished> = Mutex::new(Unfinished {
-    ends: false,
+static UNFINISHED: Mutex<UnfinishedFiles> = Mutex::new(UnfinishedFiles {
+    is_exiting: false,
     paths: BTreeSet::new(),
 });
 
-struct Unfinished {
+struct UnfinishedFiles {
     /// Set when the process is exiting; no new file may be created.
-    ends: bool,
+    is_exiting: bool,
     paths: BTreeSet<PathBuf>,
 }
 
-fn unfinished() -> MutexGuard<'static, Unfinished> {
+fn unfinished() -> MutexGuard<'static, UnfinishedFiles> {
     UNFINISHED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -44,7 +44,7 @@ fn unfinished() -> MutexGuard<'static, Unfinished> {
 /// running destructors.
 pub fn remove_all() {
     let mut unfinished = unfinished();
-    unfinished.ends = true;
+    unfinished.is_exiting = true;
     std::mem::take(&mut unfinished.paths)
         .iter()
         .for_each(|path| remove(path));
@@ -70,7 +70,7 @@ impl TempPath {
 
         // Holding the lock during creation ensures that `remove_all` cannot miss the new path.
         let mut unfinished = unfinished();
-        if unfinished.ends {
+        if unfinished.is_exiting {
             return Err(io::Error::new(
                 ErrorKind::Interrupted,
                 "the process is exiting",
@@ -114,34 +114,36 @@ fn parent(path: &Path) -> &Path {
 
 /// The kind of a target, after following symbolic links.
 #[derive(Debug, PartialEq, Eq)]
-enum Kind {
+enum TargetKind {
     /// A regular file, or a path that does not exist yet.
     Plain(PathBuf),
     /// A device, pipe or open descriptor, which must not be replaced.
     Special(PathBuf),
 }
 
-fn kind_of(target: &Path) -> io::Result<Kind> {
+fn kind_of(target: &Path) -> io::Result<TargetKind> {
     let mut path = target.to_path_buf();
     for _ in 0..MAX_LINKS {
         let name = path
             .file_name()
             .ok_or(ErrorKind::IsADirectory)?
             .to_os_string();
-        let folder = parent(&path).canonicalize()?;
-        path = folder.join(name);
+        let directory = parent(&path).canonicalize()?;
+        path = directory.join(name);
 
         // An open descriptor. It may refer to a regular file, but that file is not ours to replace.
-        if folder.starts_with("/proc") {
-            return Ok(Kind::Special(path));
+        if directory.starts_with("/proc") {
+            return Ok(TargetKind::Special(path));
         }
         match fs::symlink_metadata(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Kind::Plain(path)),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                return Ok(TargetKind::Plain(path));
+            }
             Err(error) => return Err(error),
             Ok(meta) if meta.is_dir() => return Err(ErrorKind::IsADirectory.into()),
-            Ok(meta) if meta.is_file() => return Ok(Kind::Plain(path)),
-            Ok(meta) if meta.is_symlink() => path = folder.join(fs::read_link(&path)?),
-            Ok(_) => return Ok(Kind::Special(path)),
+            Ok(meta) if meta.is_file() => return Ok(TargetKind::Plain(path)),
+            Ok(meta) if meta.is_symlink() => path = directory.join(fs::read_link(&path)?),
+            Ok(_) => return Ok(TargetKind::Special(path)),
         }
     }
     Err(io::Error::other("too many symbolic links"))
@@ -151,8 +153,8 @@ fn kind_of(target: &Path) -> io::Result<Kind> {
 /// `None` for a special file.
 pub fn regular_path(target: &Path) -> io::Result<Option<PathBuf>> {
     Ok(match kind_of(target)? {
-        Kind::Plain(path) => Some(path),
-        Kind::Special(_) => None,
+        TargetKind::Plain(path) => Some(path),
+        TargetKind::Special(_) => None,
     })
 }
 
@@ -175,7 +177,7 @@ fn open_special(path: &Path) -> io::Result<File> {
 pub struct OutFile {
     file: File,
     /// The temporary file and the target that it will replace. `None` if the target is written directly.
-    beside: Option<(TempPath, PathBuf)>,
+    pending_rename: Option<(TempPath, PathBuf)>,
 }
 
 impl OutFile {
@@ -192,13 +194,13 @@ impl OutFile {
     /// Like [`Self::create`], for a caller that has checked that replacing `target` loses no key.
     pub fn create_over_key(target: &Path) -> io::Result<Self> {
         let target = match kind_of(target)? {
-            Kind::Special(path) => {
+            TargetKind::Special(path) => {
                 return Ok(Self {
                     file: open_special(&path)?,
-                    beside: None,
+                    pending_rename: None,
                 });
             }
-            Kind::Plain(path) => path,
+            TargetKind::Plain(path) => path,
         };
 
         let new = |path: &Path| {
@@ -217,7 +219,7 @@ impl OutFile {
 
         Ok(Self {
             file,
-            beside: Some((beside, target)),
+            pending_rename: Some((beside, target)),
         })
     }
 
@@ -228,7 +230,9 @@ impl OutFile {
 
     /// Returns the path of the temporary file, or `None` if the target is written directly.
     pub fn path(&self) -> Option<&Path> {
-        self.beside.as_ref().map(|(beside, _)| beside.0.as_path())
+        self.pending_rename
+            .as_ref()
+            .map(|(beside, _)| beside.0.as_path())
     }
 
     /// Returns a path for callers that write and verify by path: the temporary file if there is one, or else
@@ -240,7 +244,7 @@ impl OutFile {
 
     /// Like [`OutFile::publish`], for contents that were written to the path from [`OutFile::staged`].
     pub fn publish_staged(mut self, scratch: &ScratchFolder) -> io::Result<()> {
-        if self.beside.is_none() {
+        if self.pending_rename.is_none() {
             io::copy(&mut File::open(self.staged(scratch))?, &mut self.file)?;
         }
         self.publish()
@@ -248,7 +252,10 @@ impl OutFile {
 
     /// Syncs the file and atomically renames it over the target. A special file is only synced.
     pub fn publish(self) -> io::Result<()> {
-        let Self { file, beside } = self;
+        let Self {
+            file,
+            pending_rename: beside,
+        } = self;
         let Some((beside, target)) = beside else {
             return match file.sync_all() {
                 // Pipes and most devices have nothing to sync.
@@ -280,8 +287,8 @@ impl ScratchFolder {
     /// temporary directory instead.
     pub fn beside(target: &Path) -> io::Result<Self> {
         let target = match kind_of(target)? {
-            Kind::Plain(path) => path,
-            Kind::Special(_) => std::env::temp_dir().join("wmall"),
+            TargetKind::Plain(path) => path,
+            TargetKind::Special(_) => std::env::temp_dir().join("wmall"),
         };
         Ok(Self(
             TempPath::make(&target, |path| fs::create_dir(path))?.0,
@@ -300,8 +307,8 @@ mod tests {
 
     use super::*;
 
-    fn names(folder: &Path) -> Vec<String> {
-        let mut names: Vec<String> = fs::read_dir(folder)
+    fn names(directory: &Path) -> Vec<String> {
+        let mut names: Vec<String> = fs::read_dir(directory)
             .unwrap()
             .map(|e| e.unwrap().file_name().into_string().unwrap())
             .collect();
@@ -314,10 +321,10 @@ mod tests {
     }
 
     #[test]
-    fn two_writers_of_one_name_each_are_whole_and_the_last_one_stays() {
-        let folder = tempfile::tempdir().unwrap();
-        let target = folder.path().join("name");
-        fs::write(folder.path().join("name.part"), "the user's own").unwrap();
+    fn concurrent_writers_publish_atomically() {
+        let directory = tempfile::tempdir().unwrap();
+        let target = directory.path().join("name");
+        fs::write(directory.path().join("name.part"), "the user's own").unwrap();
         let mut one = OutFile::create(&target).unwrap();
         let mut other = OutFile::create(&target).unwrap();
 
@@ -330,22 +337,22 @@ mod tests {
 
         one.publish().unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"one, and longer");
-        assert_eq!(names(folder.path()), ["name", "name.part"]);
+        assert_eq!(names(directory.path()), ["name", "name.part"]);
         assert_eq!(
-            fs::read(folder.path().join("name.part")).unwrap(),
+            fs::read(directory.path().join("name.part")).unwrap(),
             b"the user's own"
         );
     }
 
     #[test]
     fn dropped_output_leaves_no_temporary_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let target = folder.path().join("name");
+        let directory = tempfile::tempdir().unwrap();
+        let target = directory.path().join("name");
         fs::write(&target, "before").unwrap();
 
         let mut out = OutFile::create(&target).unwrap();
         write(&mut out, b"half");
-        let there = names(folder.path());
+        let there = names(directory.path());
         assert!(
             there
                 .iter()
@@ -357,15 +364,15 @@ mod tests {
         let scratch = ScratchFolder::beside(&target).unwrap();
         fs::write(scratch.path().join("file"), "x").unwrap();
         drop(scratch);
-        assert_eq!(names(folder.path()), ["name"]);
+        assert_eq!(names(directory.path()), ["name"]);
         assert_eq!(fs::read(&target).unwrap(), b"before");
     }
 
     #[test]
     fn permissions_and_symlinks_are_preserved() {
-        let folder = tempfile::tempdir().unwrap();
-        let target = folder.path().join("name");
-        let link = folder.path().join("link");
+        let directory = tempfile::tempdir().unwrap();
+        let target = directory.path().join("name");
+        let link = directory.path().join("link");
         fs::write(&target, "before").unwrap();
         fs::set_permissions(&target, Permissions::from_mode(0o640)).unwrap();
         std::os::unix::fs::symlink("name", &link).unwrap();
@@ -383,29 +390,32 @@ mod tests {
         // A dangling link is followed too. A directory is not a valid target.
         fs::remove_file(&target).unwrap();
         OutFile::create(&link).unwrap().publish().unwrap();
-        assert_eq!(names(folder.path()), ["link", "name"]);
+        assert_eq!(names(directory.path()), ["link", "name"]);
         assert_eq!(
-            OutFile::create(folder.path()).unwrap_err().kind(),
+            OutFile::create(directory.path()).unwrap_err().kind(),
             ErrorKind::IsADirectory
         );
     }
 
     #[test]
-    fn what_is_no_plain_file_is_written_through() {
+    fn special_files_are_written_directly() {
         let null = Path::new("/dev/null");
-        assert_eq!(kind_of(null).unwrap(), Kind::Special(null.into()));
+        assert_eq!(kind_of(null).unwrap(), TargetKind::Special(null.into()));
         let mut null = OutFile::create(null).unwrap();
         assert_eq!(null.path(), None);
         write(&mut null, b"gone");
         null.publish().unwrap();
         assert!(!fs::metadata("/dev/null").unwrap().is_file());
         assert!(
-            matches!(kind_of(Path::new("/dev/stdout")), Ok(Kind::Special(_))),
+            matches!(
+                kind_of(Path::new("/dev/stdout")),
+                Ok(TargetKind::Special(_))
+            ),
             "whatever it leads to"
         );
 
-        let folder = tempfile::tempdir().unwrap();
-        let pipe = folder.path().join("pipe");
+        let directory = tempfile::tempdir().unwrap();
+        let pipe = directory.path().join("pipe");
         let made = std::process::Command::new("mkfifo")
             .arg(&pipe)
             .status()
@@ -425,11 +435,11 @@ mod tests {
         fs::write(out.staged(&scratch), "through").unwrap();
         out.publish_staged(&scratch).unwrap();
         assert_eq!(reader.join().unwrap(), b"through");
-        assert_eq!(names(folder.path()), ["pipe"]);
+        assert_eq!(names(directory.path()), ["pipe"]);
     }
 
     #[test]
-    fn long_names_have_room_for_what_is_added() {
+    fn temporary_name_fits_the_length_limit() {
         let long = "x".repeat(255);
         assert!(temporary_name(OsStr::new(&long), [0xff; 8]).len() <= 255);
     }

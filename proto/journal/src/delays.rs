@@ -13,59 +13,63 @@ use std::time::{Duration, Instant};
 /// Length in seconds of the window from which the second-highest latency is taken.
 const MINUTE: u64 = 60;
 /// Number of consecutive minutes over which sustained latency is measured.
-const MINUTES: u64 = 10;
+const SUSTAINED_MINUTES: u64 = 10;
 
 /// Latency samples for one kind of operation. Holds at most one sample per second, for the current minute and
 /// the ten before it.
-pub(crate) struct Delays {
+pub(crate) struct LatencyTracker {
     start: Instant,
-    times: Mutex<Times>,
+    samples: Mutex<LatencySamples>,
 }
 
 #[derive(Default)]
-struct Times {
+struct LatencySamples {
     /// Start time of the write in progress, if any.
-    begun: Option<Instant>,
+    write_started_at: Option<Instant>,
     /// For each second since the start in which an operation completed, the highest latency. Oldest first.
-    ended: VecDeque<(u64, Duration)>,
+    max_per_second: VecDeque<(u64, Duration)>,
 }
 
-impl Times {
-    fn note(&mut self, second: u64, took: Duration) {
-        match self.ended.back_mut() {
+impl LatencySamples {
+    fn record(&mut self, second: u64, took: Duration) {
+        match self.max_per_second.back_mut() {
             Some((last, longest)) if *last >= second => *longest = took.max(*longest),
-            _ => self.ended.push_back((second, took)),
+            _ => self.max_per_second.push_back((second, took)),
         }
 
         while self
-            .ended
+            .max_per_second
             .front()
-            .is_some_and(|(at, _)| at / MINUTE + MINUTES < second / MINUTE)
+            .is_some_and(|(at, _)| at / MINUTE + SUSTAINED_MINUTES < second / MINUTE)
         {
-            self.ended.pop_front();
+            self.max_per_second.pop_front();
         }
     }
 
     /// Returns the second-highest sample within a range of seconds.
     fn second_longest(&self, seconds: Range<u64>) -> Duration {
         let mut longest = [Duration::ZERO; 2];
-        for (_, took) in self.ended.iter().filter(|(at, _)| seconds.contains(at)) {
+        for (_, took) in self
+            .max_per_second
+            .iter()
+            .filter(|(at, _)| seconds.contains(at))
+        {
             longest = [longest[0].max(*took), longest[1].max(longest[0].min(*took))];
         }
         longest[1]
     }
 }
 
-impl Delays {
+impl LatencyTracker {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             start: now,
-            times: Mutex::default(),
+            samples: Mutex::default(),
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Times> {
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, LatencySamples> {
+        self.samples.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn second(&self, now: Instant) -> u64 {
@@ -84,36 +88,36 @@ impl Delays {
     pub(crate) fn read<T>(&self, read: impl FnOnce() -> T) -> T {
         let begun = Instant::now();
         let outcome = read();
-        self.note(begun, Instant::now());
+        self.record(begun, Instant::now());
         outcome
     }
 
     fn begin(&self, now: Instant) {
-        self.lock().begun = Some(now);
+        self.lock().write_started_at = Some(now);
     }
 
     fn end(&self, now: Instant) {
-        let begun = self.lock().begun.take();
+        let begun = self.lock().write_started_at.take();
         if let Some(begun) = begun {
-            self.note(begun, now);
+            self.record(begun, now);
         }
     }
 
-    fn note(&self, begun: Instant, now: Instant) {
+    fn record(&self, begun: Instant, now: Instant) {
         self.lock()
-            .note(self.second(now), now.saturating_duration_since(begun));
+            .record(self.second(now), now.saturating_duration_since(begun));
     }
 
     /// Returns how long the write in progress has been running, or zero if there is none.
     pub(crate) fn write_in_progress_for(&self, now: Instant) -> Duration {
         self.lock()
-            .begun
+            .write_started_at
             .map_or(Duration::ZERO, |begun| now.saturating_duration_since(begun))
     }
 
     /// Returns the second-highest latency of the last minute, or the age of the write in progress if that is
     /// higher.
-    pub(crate) fn slow(&self, now: Instant) -> Duration {
+    pub(crate) fn recent_latency(&self, now: Instant) -> Duration {
         let second = self.second(now);
         let under_way = self.write_in_progress_for(now);
         self.lock()
@@ -123,9 +127,9 @@ impl Delays {
 
     /// Returns the sustained latency: the minimum, over the last ten full minutes, of each minute's
     /// second-highest latency. Returns zero during the first ten minutes.
-    pub(crate) fn lasting(&self, now: Instant) -> Duration {
+    pub(crate) fn sustained_latency(&self, now: Instant) -> Duration {
         let minute = self.second(now) / MINUTE;
-        let Some(first) = minute.checked_sub(MINUTES) else {
+        let Some(first) = minute.checked_sub(SUSTAINED_MINUTES) else {
             return Duration::ZERO;
         };
 
@@ -144,42 +148,46 @@ mod tests {
     }
 
     #[test]
-    fn one_spike_is_ignored_and_two_are_reported_for_a_minute() {
+    fn second_spike_is_reported_for_a_minute() {
         let start = Instant::now();
         let at = |after: u64| start + ms(after);
-        let delays = Delays::new(start);
+        let delays = LatencyTracker::new(start);
         let write = |from: u64, to: u64| {
             delays.begin(at(from));
             delays.end(at(to));
         };
-        assert_eq!(delays.slow(at(0)), ms(0));
+        assert_eq!(delays.recent_latency(at(0)), ms(0));
 
         write(0, 10);
         write(1000, 4000);
-        assert_eq!(delays.slow(at(4000)), ms(10), "one alone is a hiccup");
+        assert_eq!(
+            delays.recent_latency(at(4000)),
+            ms(10),
+            "one alone is a hiccup"
+        );
 
         // Operations that complete in the same second count as one sample.
         write(4000, 4900);
-        assert_eq!(delays.slow(at(4900)), ms(10));
+        assert_eq!(delays.recent_latency(at(4900)), ms(10));
 
         write(5000, 7500);
-        assert_eq!(delays.slow(at(7500)), ms(2500));
-        assert_eq!(delays.slow(at(63_999)), ms(2500));
+        assert_eq!(delays.recent_latency(at(7500)), ms(2500));
+        assert_eq!(delays.recent_latency(at(63_999)), ms(2500));
         assert_eq!(
-            delays.slow(at(64_000)),
+            delays.recent_latency(at(64_000)),
             ms(0),
             "the other one is a minute old"
         );
-        assert_eq!(delays.slow(at(90_000)), ms(0));
+        assert_eq!(delays.recent_latency(at(90_000)), ms(0));
     }
 
     #[test]
     fn hung_write_is_reported_while_in_progress() {
         let start = Instant::now();
-        let delays = Delays::new(start);
+        let delays = LatencyTracker::new(start);
         delays.begin(start);
         assert_eq!(
-            delays.slow(start + Duration::from_secs(20)),
+            delays.recent_latency(start + Duration::from_secs(20)),
             Duration::from_secs(20)
         );
         assert_eq!(
@@ -188,7 +196,10 @@ mod tests {
         );
 
         delays.end(start + Duration::from_secs(20));
-        assert_eq!(delays.slow(start + Duration::from_secs(20)), Duration::ZERO);
+        assert_eq!(
+            delays.recent_latency(start + Duration::from_secs(20)),
+            Duration::ZERO
+        );
         assert_eq!(
             delays.write_in_progress_for(start + Duration::from_secs(20)),
             Duration::ZERO
@@ -196,10 +207,10 @@ mod tests {
     }
 
     #[test]
-    fn slow_for_ten_minutes_is_told_apart_from_a_busy_minute() {
+    fn sustained_latency_needs_ten_slow_minutes() {
         let start = Instant::now();
         let at = |second: u64| start + Duration::from_secs(second);
-        let delays = Delays::new(start);
+        let delays = LatencyTracker::new(start);
 
         // One operation per second, each taking 200 ms except during the fourth minute.
         for second in 0..1200 {
@@ -208,30 +219,34 @@ mod tests {
             } else {
                 ms(200)
             };
-            delays.note(at(second), at(second) + took);
+            delays.record(at(second), at(second) + took);
             let expected = match second {
                 // Zero until ten minutes have passed. The fast minute then counts until it leaves the window.
                 0..600 => ms(0),
                 600..840 => ms(5),
                 _ => ms(200),
             };
-            assert_eq!(delays.lasting(at(second)), expected, "after {second} s");
+            assert_eq!(
+                delays.sustained_latency(at(second)),
+                expected,
+                "after {second} s"
+            );
         }
 
         assert_eq!(
-            delays.lasting(at(1300)),
+            delays.sustained_latency(at(1300)),
             ms(0),
             "nothing has been asked of it since"
         );
     }
 
     #[test]
-    fn what_is_kept_is_bounded() {
+    fn sample_count_is_bounded() {
         let start = Instant::now();
-        let delays = Delays::new(start);
+        let delays = LatencyTracker::new(start);
         for i in 0..3000 {
-            delays.note(start + ms(i * 500), start + ms(i * 500 + 1));
+            delays.record(start + ms(i * 500), start + ms(i * 500 + 1));
         }
-        assert_eq!(delays.lock().ended.len(), 660);
+        assert_eq!(delays.lock().max_per_second.len(), 660);
     }
 }

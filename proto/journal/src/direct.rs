@@ -23,19 +23,20 @@ const BUFFER: usize = 4 << 20;
 
 /// A direct I/O writer with its own aligned buffer. Keeps one file open at a time.
 #[derive(Debug, Default)]
-pub(crate) struct Direct {
+pub(crate) struct DirectWriter {
     buffer: Vec<u8>,
     /// Number and `O_DIRECT` handle of the last file written. The handle is `None` if direct I/O is
     /// unavailable for that file.
     open: Option<(u64, Option<File>)>,
 }
 
-impl Direct {
+impl DirectWriter {
     /// Writes the whole pages covered by `parts`, and returns the number of leading and trailing bytes that
     /// the caller must still write. Leaves all bytes to the caller if direct I/O is unavailable.
     pub(crate) fn write(
         &mut self,
-        (number, file): (u64, &File),
+        number: u64,
+        file: &File,
         parts: &[Bytes],
         offset: u64,
     ) -> io::Result<(usize, usize)> {
@@ -50,7 +51,7 @@ impl Direct {
             self.buffer = vec![0; BUFFER + PAGE];
         }
         let aligned = self.buffer.as_ptr().align_offset(PAGE);
-        let Some((_, Some(way))) = &self.open else {
+        let Some((_, Some(handle))) = &self.open else {
             return Ok((length, 0));
         };
 
@@ -58,11 +59,11 @@ impl Direct {
         rest.skip(head);
         let mut done = 0;
         while done < middle {
-            let turn = (middle - done).min(BUFFER);
-            let buffer = &mut self.buffer[aligned..aligned + turn];
+            let step_bytes = (middle - done).min(BUFFER);
+            let buffer = &mut self.buffer[aligned..aligned + step_bytes];
             rest.fill(buffer);
-            match way.write_all_at(buffer, offset + (head + done) as u64) {
-                Ok(()) => done += turn,
+            match handle.write_all_at(buffer, offset + (head + done) as u64) {
+                Ok(()) => done += step_bytes,
                 // `EIO` comes from the disk and is final. Other errors may be specific to direct I/O
                 // (lengths, memory, extent splits), so fall back to a buffered write of the whole range,
                 // overwriting what was already written.
@@ -96,21 +97,21 @@ impl Direct {
     fn direct_handle(&mut self, number: u64, file: &File) -> Option<&File> {
         if self.open.as_ref().is_none_or(|(known, _)| *known != number) {
             let path = format!("/proc/self/fd/{}", file.as_raw_fd());
-            let way = OpenOptions::new()
+            let handle = OpenOptions::new()
                 .write(true)
                 .custom_flags(OFlags::DIRECT.bits() as i32)
                 .open(path);
-            if let Err(error) = &way {
+            if let Err(error) = &handle {
                 tracing::debug!(
                     name: "no_writes_past_the_page_cache_here",
                     %error,
                     "direct I/O is not available for this file"
                 );
             }
-            self.open = Some((number, way.ok()));
+            self.open = Some((number, handle.ok()));
         }
 
-        self.open.as_ref().and_then(|(_, way)| way.as_ref())
+        self.open.as_ref().and_then(|(_, handle)| handle.as_ref())
     }
 }
 
@@ -156,15 +157,15 @@ mod tests {
     }
 
     #[test]
-    fn all_but_the_ends_goes_straight_to_the_disk() {
+    fn only_whole_pages_are_written_directly() {
         let file = tempfile::tempfile().unwrap();
         let bytes = content(9 << 20 | 123);
         file.set_len(16 << 20).unwrap();
         file.write_all_at(&[7; 8192], 0).unwrap();
         let parts: Vec<Bytes> = bytes.chunks(70_001).map(Bytes::copy_from_slice).collect();
 
-        let mut direct = Direct::default();
-        let (head, tail) = direct.write((1, &file), &parts, 5000).unwrap();
+        let mut direct = DirectWriter::default();
+        let (head, tail) = direct.write(1, &file, &parts, 5000).unwrap();
         assert_eq!(
             head,
             8192 - 5000,
@@ -172,26 +173,26 @@ mod tests {
         );
         assert_eq!(tail, (5000 + bytes.len()) % PAGE);
 
-        let mut there = vec![0; bytes.len()];
-        file.read_exact_at(&mut there, 5000).unwrap();
+        let mut read_back = vec![0; bytes.len()];
+        file.read_exact_at(&mut read_back, 5000).unwrap();
         assert_eq!(
-            there[head..bytes.len() - tail],
+            read_back[head..bytes.len() - tail],
             bytes[head..bytes.len() - tail]
         );
         assert!(
-            there[..head].iter().all(|b| *b == 7),
+            read_back[..head].iter().all(|b| *b == 7),
             "the rest of the page is another one's"
         );
-        assert!(there[bytes.len() - tail..].iter().all(|b| *b == 0));
+        assert!(read_back[bytes.len() - tail..].iter().all(|b| *b == 0));
 
         // A direct write invalidates the pages that the previous read cached.
         let other = content(bytes.len()).iter().map(|b| !b).collect::<Vec<_>>();
         direct
-            .write((1, &file), &[other.clone().into()], 5000)
+            .write(1, &file, &[other.clone().into()], 5000)
             .unwrap();
-        file.read_exact_at(&mut there, 5000).unwrap();
+        file.read_exact_at(&mut read_back, 5000).unwrap();
         assert_eq!(
-            there[head..bytes.len() - tail],
+            read_back[head..bytes.len() - tail],
             other[head..bytes.len() - tail]
         );
     }
@@ -200,13 +201,13 @@ mod tests {
     fn falls_back_to_buffered_writes_without_o_direct() {
         let parts = [Bytes::from(vec![1; 1 << 20])];
         let file = File::open("/proc/self/status").unwrap();
-        let left = Direct::default().write((1, &file), &parts, 0).unwrap();
+        let left = DirectWriter::default().write(1, &file, &parts, 0).unwrap();
         assert_eq!(left, (1 << 20, 0));
     }
 
     proptest! {
         #[test]
-        fn parts_are_gone_through_in_order(
+        fn cursor_reads_parts_in_order(
             lengths in proptest::collection::vec(0usize..50, 0..20),
             skip in 0usize..300,
             turn in 1usize..40,

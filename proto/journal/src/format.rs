@@ -215,7 +215,7 @@ mod tests {
 
     /// Checks the test vectors in `docs/formats.md`.
     #[test]
-    fn headers_are_the_documented_bytes() {
+    fn headers_match_documented_vectors() {
         let nonce: [u8; 16] = std::array::from_fn(|i| i as u8);
         let header = encode_segment_header(&[5; 16], 7, &nonce);
         assert_eq!(hex(&header), SEGMENT_VECTOR);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::delays::Delays;
+use crate::delays::LatencyTracker;
 use crate::disk::Disk;
 use crate::error::{AppendError, OpenError};
 use crate::format::{
@@ -13,18 +13,18 @@ use crate::format::{
 };
 use crate::options::{Completion, Options, Record};
 use crate::position::Position;
-use crate::recover::{Damage, Visitor, recover, skip_damage};
-use crate::scan::{Found, Scanner, Step};
+use crate::recover::{Damage, RecoveryVisitor, recover, skip_damage};
+use crate::scan::{Found, ScanStep, Scanner};
 use crate::segment::Segments;
-use crate::writer::{Append, Limits, Queue, Writer};
+use crate::writer::{AppendQueue, Limits, QueuedAppend, Writer};
 
 /// An open journal. Dropping it writes the queued appends and then stops the writer thread.
 pub struct Journal {
     segments: Arc<Segments>,
-    queue: Arc<Queue>,
-    writes: Arc<Delays>,
-    reads: Delays,
-    largest: u64,
+    queue: Arc<AppendQueue>,
+    write_latency: Arc<LatencyTracker>,
+    read_latency: LatencyTracker,
+    max_record_bytes: u64,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -38,7 +38,7 @@ impl Journal {
         Self::open_with(
             disk,
             options,
-            Visitor {
+            RecoveryVisitor {
                 replay: &mut replay,
                 damaged: None,
             },
@@ -57,7 +57,7 @@ impl Journal {
         Self::open_with(
             disk,
             options,
-            Visitor {
+            RecoveryVisitor {
                 replay: &mut replay,
                 damaged: Some(&mut damaged),
             },
@@ -67,20 +67,20 @@ impl Journal {
     fn open_with(
         disk: Arc<dyn Disk>,
         options: Options,
-        mut visitor: Visitor<'_>,
+        mut visitor: RecoveryVisitor<'_>,
     ) -> Result<Self, OpenError> {
         let segments = Arc::new(Segments::new(disk, options.identity, options.nonce));
         let tail = recover(&segments, &options, &mut visitor)?;
 
-        let queue = Arc::new(Queue::new(options.queue_bytes));
-        let largest = options.segment_bytes - SEGMENT_OVERHEAD;
+        let queue = Arc::new(AppendQueue::new(options.queue_bytes));
+        let max_record_bytes = options.segment_bytes - SEGMENT_OVERHEAD;
         let limits = Limits {
             segment_bytes: options.segment_bytes,
             max_bytes: options.max_bytes,
             reserve_bytes: options.reserve_bytes,
         };
-        let writes = Arc::new(Delays::new(Instant::now()));
-        let reads = Delays::new(Instant::now());
+        let writes = Arc::new(LatencyTracker::new(Instant::now()));
+        let reads = LatencyTracker::new(Instant::now());
 
         let writer = Writer::new(
             segments.clone(),
@@ -96,9 +96,9 @@ impl Journal {
         Ok(Self {
             segments,
             queue,
-            writes,
-            reads,
-            largest,
+            write_latency: writes,
+            read_latency: reads,
+            max_record_bytes,
             thread: Some(thread),
         })
     }
@@ -110,7 +110,7 @@ impl Journal {
         records: Vec<Record>,
         done: impl FnOnce(Result<Vec<Position>, AppendError>) + Send + 'static,
     ) {
-        self.queue(records, Box::new(done), false);
+        self.enqueue(records, Box::new(done), false);
     }
 
     /// Appends records whose purpose is to free space, such as those of a compaction. They may use the
@@ -120,21 +120,21 @@ impl Journal {
         records: Vec<Record>,
         done: impl FnOnce(Result<Vec<Position>, AppendError>) + Send + 'static,
     ) {
-        self.queue(records, Box::new(done), true);
+        self.enqueue(records, Box::new(done), true);
     }
 
-    fn queue(&self, records: Vec<Record>, done: Completion, maintenance: bool) {
+    fn enqueue(&self, records: Vec<Record>, done: Completion, maintenance: bool) {
         let too_large = |r: &&Record| {
             r.meta.len() > MAX_META
                 || r.payload_length() > MAX_PAYLOAD
                 || r.kind >= KIND_MARK
-                || r.size() > self.largest
+                || r.size() > self.max_record_bytes
         };
         if let Some(record) = records.iter().find(too_large) {
             return done(Err(AppendError::TooLarge(record.size())));
         }
 
-        if let Err((append, error)) = self.queue.push(Append {
+        if let Err((append, error)) = self.queue.push(QueuedAppend {
             records,
             done,
             maintenance,
@@ -158,7 +158,7 @@ impl Journal {
     /// caller must verify the bytes.
     pub fn read(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         match self.segments.get(segment) {
-            Some(file) => self.reads.read(|| file.read_at(buffer, offset)),
+            Some(file) => self.read_latency.read(|| file.read_at(buffer, offset)),
             None => Err(io::Error::new(
                 io::ErrorKind::NotFound,
                 format!("segment {segment} not found"),
@@ -169,7 +169,7 @@ impl Journal {
     /// Reads `length` raw bytes from a segment into a new vector.
     pub fn read_vec(&self, segment: u64, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         match self.segments.get(segment) {
-            Some(file) => self.reads.read(|| file.read_vec(offset, length)),
+            Some(file) => self.read_latency.read(|| file.read_vec(offset, length)),
             None => Err(io::Error::new(
                 io::ErrorKind::NotFound,
                 format!("segment {segment} not found"),
@@ -235,15 +235,15 @@ impl Journal {
                 offset: scanner.offset,
             };
             match scanner.peek()? {
-                Step::Record(header) => {
+                ScanStep::Record(header) => {
                     if header.kind != KIND_MARK {
                         visit(scanner.found(position, &header))
                             .map_err(|why| OpenError::Rejected { position, why })?;
                     }
                     scanner.offset += header.size();
                 }
-                Step::Seal => return Ok(()),
-                Step::Nothing => skip_damage(&mut scanner, segment, &mut damaged)?,
+                ScanStep::Seal => return Ok(()),
+                ScanStep::Nothing => skip_damage(&mut scanner, segment, &mut damaged)?,
             }
             if scanner.offset >= scanner.size() {
                 return Ok(());
@@ -280,19 +280,23 @@ impl Journal {
     /// minute, or the age of the write in progress if that is higher.
     pub fn delay(&self) -> Duration {
         let now = Instant::now();
-        self.writes.slow(now).max(self.reads.slow(now))
+        self.write_latency
+            .recent_latency(now)
+            .max(self.read_latency.recent_latency(now))
     }
 
     /// Returns the sustained disk latency: the minimum, over the last ten full minutes, of each minute's
     /// second-highest latency.
     pub fn lasting_delay(&self) -> Duration {
         let now = Instant::now();
-        self.writes.lasting(now).max(self.reads.lasting(now))
+        self.write_latency
+            .sustained_latency(now)
+            .max(self.read_latency.sustained_latency(now))
     }
 
     /// Returns how long the write in progress has been running, or zero if there is none.
     pub fn write_under_way(&self) -> Duration {
-        self.writes.write_in_progress_for(Instant::now())
+        self.write_latency.write_in_progress_for(Instant::now())
     }
 
     /// Returns the error that fenced the journal, if any.

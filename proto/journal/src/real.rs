@@ -12,7 +12,7 @@ use bytes::Bytes;
 use rustix::fs::{FallocateFlags, SeekFrom};
 use rustix::io::{Errno, ReadWriteFlags};
 
-use crate::direct::Direct;
+use crate::direct::DirectWriter;
 use crate::disk::{Disk, DiskFile};
 
 /// Linux accepts at most this many parts in one vectored write.
@@ -21,28 +21,28 @@ const MAX_PARTS: usize = 1024;
 /// A [`Disk`] on the file system.
 #[derive(Debug)]
 pub struct RealDisk {
-    folder: PathBuf,
+    directory: PathBuf,
     handle: File,
     keep_free: u64,
-    direct: Arc<Mutex<Direct>>,
+    direct: Arc<Mutex<DirectWriter>>,
     /// Number of files opened so far, used to give each handle a unique number.
     opened: AtomicU64,
 }
 
 impl RealDisk {
     /// Opens the directory. If it is missing, creates it and syncs its parent.
-    pub fn open(folder: impl Into<PathBuf>) -> io::Result<Self> {
-        let folder = folder.into();
-        if !folder.is_dir() {
-            std::fs::create_dir_all(&folder)?;
-            if let Some(parent) = folder.parent().filter(|p| !p.as_os_str().is_empty()) {
+    pub fn open(directory: impl Into<PathBuf>) -> io::Result<Self> {
+        let directory = directory.into();
+        if !directory.is_dir() {
+            std::fs::create_dir_all(&directory)?;
+            if let Some(parent) = directory.parent().filter(|p| !p.as_os_str().is_empty()) {
                 File::open(parent)?.sync_all()?;
             }
         }
 
-        let handle = File::open(&folder)?;
+        let handle = File::open(&directory)?;
         Ok(Self {
-            folder,
+            directory,
             handle,
             keep_free: 0,
             direct: Arc::default(),
@@ -59,7 +59,7 @@ impl RealDisk {
         }
     }
 
-    fn file(&self, file: File) -> Arc<dyn DiskFile> {
+    fn wrap_file(&self, file: File) -> Arc<dyn DiskFile> {
         let number = self.opened.fetch_add(1, Ordering::Relaxed);
         Arc::new(RealFile {
             file,
@@ -70,13 +70,13 @@ impl RealDisk {
 
     /// Returns the path of the directory.
     pub fn folder(&self) -> &Path {
-        &self.folder
+        &self.directory
     }
 }
 
 impl Disk for RealDisk {
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
-        let path = self.folder.join(name);
+        let path = self.directory.join(name);
         let file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -84,7 +84,7 @@ impl Disk for RealDisk {
             .open(&path)?;
 
         let checked = allocate(&file, size).and_then(|()| {
-            let stat = rustix::fs::statvfs(&self.folder)?;
+            let stat = rustix::fs::statvfs(&self.directory)?;
             let left = stat.f_bavail * stat.f_frsize;
             if left < self.keep_free {
                 Err(Errno::NOSPC.into())
@@ -98,20 +98,20 @@ impl Disk for RealDisk {
             return Err(error);
         }
 
-        Ok(self.file(file))
+        Ok(self.wrap_file(file))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let file = OpenOptions::new()
             .read(true)
             .write(true)
-            .open(self.folder.join(name))?;
-        Ok(self.file(file))
+            .open(self.directory.join(name))?;
+        Ok(self.wrap_file(file))
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in std::fs::read_dir(&self.folder)? {
+        for entry in std::fs::read_dir(&self.directory)? {
             let entry = entry?;
             if entry.file_type()?.is_file() {
                 names.extend(entry.file_name().into_string());
@@ -121,7 +121,7 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        std::fs::rename(self.folder.join(from), self.folder.join(to))
+        std::fs::rename(self.directory.join(from), self.directory.join(to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -130,7 +130,7 @@ impl Disk for RealDisk {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .close_file();
-        std::fs::remove_file(self.folder.join(name))
+        std::fs::remove_file(self.directory.join(name))
     }
 
     fn sync_dir(&self) -> io::Result<()> {
@@ -157,7 +157,7 @@ struct RealFile {
     file: File,
     /// Number that distinguishes this handle from the disk's other handles.
     number: u64,
-    direct: Arc<Mutex<Direct>>,
+    direct: Arc<Mutex<DirectWriter>>,
 }
 
 impl DiskFile for RealFile {
@@ -185,12 +185,12 @@ impl DiskFile for RealFile {
     fn write_past_cache(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
         // Ignoring the poison is safe: a writer that panicked leaves no state that the next one relies on.
         let mut direct = self.direct.lock().unwrap_or_else(PoisonError::into_inner);
-        let (head, tail) = direct.write((self.number, &self.file), parts, offset)?;
+        let (head, tail) = direct.write(self.number, &self.file, parts, offset)?;
 
         let length: usize = parts.iter().map(Bytes::len).sum();
-        self.write_at(&cut(parts, 0, head), offset)?;
+        self.write_at(&slice_parts(parts, 0, head), offset)?;
         self.write_at(
-            &cut(parts, length - tail, tail),
+            &slice_parts(parts, length - tail, tail),
             offset + (length - tail) as u64,
         )
     }
@@ -270,7 +270,7 @@ impl DiskFile for RealFile {
 }
 
 /// Returns `count` bytes of `parts`, starting at byte `skip`.
-fn cut(parts: &[Bytes], mut skip: usize, mut count: usize) -> Vec<Bytes> {
+fn slice_parts(parts: &[Bytes], mut skip: usize, mut count: usize) -> Vec<Bytes> {
     let mut taken = Vec::new();
     for part in parts {
         let from = skip.min(part.len());
@@ -320,9 +320,9 @@ mod tests {
 
     /// Removing a file frees its space, even if it was the last file written with direct I/O.
     #[test]
-    fn nobody_holds_a_file_that_is_removed() {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = RealDisk::open(folder.path()).unwrap();
+    fn removed_file_has_no_open_handle() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open(directory.path()).unwrap();
         let file = disk.create("segment", 1 << 20).unwrap();
         file.write_past_cache(&[Bytes::from(vec![1; 64 << 10])], 0)
             .unwrap();
@@ -333,7 +333,7 @@ mod tests {
         let open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
         let links = open.filter_map(|entry| std::fs::read_link(entry.path()).ok());
         let held: Vec<PathBuf> = links
-            .filter(|link| link.parent() == Some(folder.path()))
+            .filter(|link| link.parent() == Some(directory.path()))
             .collect();
         assert_eq!((held, disk.list().unwrap()), (vec![], vec![]));
     }

@@ -27,12 +27,12 @@ use crate::format::{
 use crate::io_fault::is_unreadable;
 use crate::options::{BATCH_BYTES, Options};
 use crate::position::Position;
-use crate::retired::Retired;
-use crate::scan::{Found, IO_BLOCK, Scanner, Step};
+use crate::retired::RetiredList;
+use crate::scan::{Found, IO_BLOCK, ScanStep, Scanner};
 use crate::segment::{Segment, Segments, Tail};
 
 /// Maximum distance in bytes that a partly written batch can extend past a bad record.
-const TORN_REACH: u64 = BATCH_BYTES + record_size(MAX_META, MAX_PAYLOAD);
+const MAX_TORN_BYTES: u64 = BATCH_BYTES + record_size(MAX_META, MAX_PAYLOAD);
 
 /// Bytes zeroed per write. A multiple of `IO_BLOCK`.
 const CLEAR_STEP: u64 = 1 << 20;
@@ -57,7 +57,7 @@ pub enum Damage<'a> {
 }
 
 /// The owner's callbacks for recovery.
-pub(crate) struct Visitor<'a> {
+pub(crate) struct RecoveryVisitor<'a> {
     pub(crate) replay: &'a mut dyn FnMut(Found<'_>) -> Result<(), String>,
     /// Callback for skipped damage. If `None`, damage is an error.
     pub(crate) damaged: Option<&'a mut dyn FnMut(Damage<'_>)>,
@@ -67,9 +67,9 @@ pub(crate) struct Visitor<'a> {
 pub(crate) fn recover(
     segments: &Segments,
     options: &Options,
-    visitor: &mut Visitor<'_>,
+    visitor: &mut RecoveryVisitor<'_>,
 ) -> Result<Option<Tail>, OpenError> {
-    let numbers = list(segments, visitor)?;
+    let numbers = list_live_segments(segments, visitor)?;
     let mut tail = None;
     for (i, &number) in numbers.iter().enumerate() {
         let file = segments.disk().open(&segment_name(number))?;
@@ -80,7 +80,7 @@ pub(crate) fn recover(
             file.forget_cached(0, file.size()?);
         }
 
-        let (salt, whole) = read_header(&file, options, number)?;
+        let (salt, is_appendable) = read_header(&file, options, number)?;
         let size = file.size()?;
         let segment = Segment { file, salt, size };
         segments.add(number, segment.clone());
@@ -111,8 +111,8 @@ pub(crate) fn recover(
             std::cmp::Ordering::Greater if last => SEGMENT_HEADER,
             std::cmp::Ordering::Greater => continue,
         };
-        tail = replay_segment((&segment, salt), number, start, last, visitor)?;
-        if let Some(tail) = tail.as_mut().filter(|_| !whole) {
+        tail = replay_segment(&segment, salt, number, start, last, visitor)?;
+        if let Some(tail) = tail.as_mut().filter(|_| !is_appendable) {
             // If either header copy is damaged, leave space only for the seal, so that the next append starts
             // a new segment.
             tail.size = tail.size.min(tail.offset + SEAL_SIZE);
@@ -178,7 +178,7 @@ fn report_lost_segment(
     segment: &Segment,
     number: u64,
     is_replayed: bool,
-    visitor: &mut Visitor<'_>,
+    visitor: &mut RecoveryVisitor<'_>,
 ) -> Result<u64, OpenError> {
     let Some(damaged) = &mut visitor.damaged else {
         let position = Position {
@@ -204,7 +204,10 @@ fn report_lost_segment(
 
 /// Returns the numbers of the live segments in ascending order, after cleaning up any interrupted
 /// creation or retirement. Fails if a segment is missing without having been retired.
-fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, OpenError> {
+fn list_live_segments(
+    segments: &Segments,
+    visitor: &mut RecoveryVisitor<'_>,
+) -> Result<Vec<u64>, OpenError> {
     let mut numbers = Vec::new();
     for name in segments.disk().list()? {
         if name.ends_with(".seg.new") {
@@ -215,12 +218,12 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
     }
     numbers.sort_unstable();
 
-    let retired = match (Retired::load(&**segments.disk()), &mut visitor.damaged) {
+    let retired = match (RetiredList::load(&**segments.disk()), &mut visitor.damaged) {
         (Err(OpenError::Retired(why)), Some(damaged)) if !numbers.is_empty() => {
-            let anew = Retired::between(&numbers);
-            anew.save(&**segments.disk())?;
+            let rebuilt = RetiredList::from_gaps(&numbers);
+            rebuilt.save(&**segments.disk())?;
             damaged(Damage::Retired(why));
-            Some(anew)
+            Some(rebuilt)
         }
         (loaded, _) => loaded?,
     };
@@ -238,8 +241,8 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
         .map(|r| r.first)
         .or(numbers.first().copied())
         .unwrap_or(0);
-    let gone = |n: u64| retired.as_ref().is_some_and(|r| r.contains(n));
-    let mut expected = (first..).filter(|&n| !gone(n));
+    let is_retired = |n: u64| retired.as_ref().is_some_and(|r| r.contains(n));
+    let mut expected = (first..).filter(|&n| !is_retired(n));
 
     if let Some(retired) = retired.as_ref().filter(|_| numbers.is_empty()) {
         // The newest segment is never retired, so a retired list without any segment means that segments were
@@ -275,11 +278,12 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
 /// end with a seal. If the last segment is sealed, the returned tail is full, so the next append starts a new
 /// segment.
 fn replay_segment(
-    (opened, salt): (&Segment, Salt),
+    opened: &Segment,
+    salt: Salt,
     segment: u64,
     start: u64,
     last: bool,
-    visitor: &mut Visitor<'_>,
+    visitor: &mut RecoveryVisitor<'_>,
 ) -> Result<Option<Tail>, OpenError> {
     // Verify payloads only in the last segment. Readers verify those in sealed segments.
     let mut scanner = Scanner::new(opened, salt, segment, start, last)?;
@@ -299,34 +303,36 @@ fn replay_segment(
             offset: scanner.offset,
         };
         match scanner.peek()? {
-            Step::Record(header) => {
+            ScanStep::Record(header) => {
                 if header.kind != KIND_MARK {
                     (visitor.replay)(scanner.found(position, &header))
                         .map_err(|why| OpenError::Rejected { position, why })?;
                 }
                 scanner.offset += header.size();
             }
-            Step::Seal if last => {
+            ScanStep::Seal if last => {
                 return Ok(tail(scanner.size(), scanner.size()));
             }
-            Step::Seal => return Ok(None),
-            Step::Nothing => {
+            ScanStep::Seal => return Ok(None),
+            ScanStep::Nothing => {
                 let ending = match last {
-                    _ if scanner.met_unreadable() => Ending::Unreadable,
+                    _ if scanner.met_unreadable() => ScanStop::Unreadable,
                     true => classify_tail(&mut scanner, &*opened.file)?,
-                    false => Ending::Rotten(position.offset),
+                    false => ScanStop::Rotten(position.offset),
                 };
 
                 match (ending, &mut visitor.damaged) {
-                    (Ending::Torn(dirty_end), _) => {
-                        clear(&opened.file, position.offset, dirty_end)?;
+                    (ScanStop::Torn(dirty_end), _) => {
+                        zero_torn_tail(&opened.file, position.offset, dirty_end)?;
                         return Ok(tail(position.offset, scanner.size()));
                     }
-                    (Ending::Rotten(_) | Ending::Unreadable, Some(damaged)) => {
+                    (ScanStop::Rotten(_) | ScanStop::Unreadable, Some(damaged)) => {
                         skip_damage(&mut scanner, segment, damaged)?
                     }
-                    (Ending::Rotten(witness), None) => return Err(rotten(position, witness)),
-                    (Ending::Unreadable, None) => {
+                    (ScanStop::Rotten(witness), None) => {
+                        return Err(corruption_error(position, witness));
+                    }
+                    (ScanStop::Unreadable, None) => {
                         return Err(OpenError::Corrupt {
                             position,
                             why: "the disk cannot read this position".into(),
@@ -344,7 +350,7 @@ fn replay_segment(
 }
 
 /// The reason no valid record was found at a position.
-enum Ending {
+enum ScanStop {
     /// The end of the acknowledged data. Leftovers from a crash extend up to the given offset.
     Torn(u64),
     /// Corruption: the record at the given offset proves that the bad position was durable. In a sealed
@@ -354,7 +360,7 @@ enum Ending {
     Unreadable,
 }
 
-fn rotten(position: Position, witness: u64) -> OpenError {
+fn corruption_error(position: Position, witness: u64) -> OpenError {
     let why = if witness == position.offset {
         "a record in a sealed segment failed verification".into()
     } else {
@@ -396,9 +402,9 @@ pub(crate) fn skip_damage(
 
 /// Classifies an invalid position by scanning the bytes after it. A record that was written after the
 /// position became durable proves corruption. Anything else is the remains of an unacknowledged batch.
-fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<Ending, OpenError> {
+fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<ScanStop, OpenError> {
     let tail = scanner.offset;
-    let end = scanner.size().min(tail + TORN_REACH);
+    let end = scanner.size().min(tail + MAX_TORN_BYTES);
     // Ask before reading, because the kernel reports the pages that it has read ahead as data.
     let unwritten = file.next_unwritten(tail).unwrap_or_default();
 
@@ -414,9 +420,9 @@ fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<Ending, O
         if word.is_none() {
             // Overwrite the whole unreadable block, so that the disk remaps it. Skip the last block: it
             // contains the footer, and its segment is about to be sealed anyway.
-            let whole = at / IO_BLOCK * IO_BLOCK + IO_BLOCK;
-            dirty_end = if whole <= scanner.size() {
-                whole
+            let block_end = at / IO_BLOCK * IO_BLOCK + IO_BLOCK;
+            dirty_end = if block_end <= scanner.size() {
+                block_end
             } else {
                 dirty_end
             };
@@ -427,7 +433,7 @@ fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<Ending, O
                 .record_at(at)?
                 .is_some_and(|header| header.durable_before > tail)
             {
-                return Ok(Ending::Rotten(at));
+                return Ok(ScanStop::Rotten(at));
             }
         } else {
             // Skip runs of zeros. Most of a segment is usually unwritten, and checking it word by word would
@@ -438,11 +444,11 @@ fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<Ending, O
         at += ALIGN;
     }
 
-    Ok(Ending::Torn(dirty_end))
+    Ok(ScanStop::Torn(dirty_end))
 }
 
 /// Zeroes the remains of a torn batch, so that they cannot be mistaken for a record later.
-fn clear(file: &Arc<dyn DiskFile>, tail: u64, dirty_end: u64) -> Result<(), OpenError> {
+fn zero_torn_tail(file: &Arc<dyn DiskFile>, tail: u64, dirty_end: u64) -> Result<(), OpenError> {
     if dirty_end > tail {
         let zeros = Bytes::from(vec![0u8; CLEAR_STEP.min(dirty_end - tail) as usize]);
         let mut at = tail;

@@ -18,24 +18,24 @@ const TEMPORARY: &str = "retired.new";
 const MAGIC: [u8; 8] = *b"WMALLRET";
 const VERSION: u8 = 1;
 /// Size in bytes of the header: magic, version, padding, `first` and the entry count.
-const HEAD: usize = 32;
+const HEADER_BYTES: usize = 32;
 
 /// The set of segment numbers that are permanently deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Retired {
+pub(crate) struct RetiredList {
     /// The oldest segment that is kept. All lower numbers are retired.
     pub(crate) first: u64,
     /// Retired segments above `first`.
     numbers: BTreeSet<u64>,
 }
 
-impl Retired {
+impl RetiredList {
     pub(crate) fn contains(&self, number: u64) -> bool {
         number < self.first || self.numbers.contains(&number)
     }
 
     /// Returns the list that results from retiring `gone` while `kept` remains.
-    pub(crate) fn after(
+    pub(crate) fn after_retiring(
         before: Option<&Self>,
         gone: &[u64],
         kept: impl Iterator<Item = u64>,
@@ -47,7 +47,7 @@ impl Retired {
     }
 
     /// Rebuilds the list from the existing segment `numbers` (ascending), treating every gap as retired.
-    pub(crate) fn between(numbers: &[u64]) -> Self {
+    pub(crate) fn from_gaps(numbers: &[u64]) -> Self {
         let first = numbers.first().copied().unwrap_or(0);
         let last = numbers.last().copied().unwrap_or(0);
         let numbers = (first..last)
@@ -57,7 +57,7 @@ impl Retired {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(HEAD + self.numbers.len() * 8 + 4);
+        let mut out = Vec::with_capacity(HEADER_BYTES + self.numbers.len() * 8 + 4);
         out.extend_from_slice(&MAGIC);
         out.push(VERSION);
         out.resize(16, 0);
@@ -141,11 +141,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_round_trip_and_no_changed_byte_passes() {
-        let list = Retired::after(None, &[3, 5], [2, 4, 6].into_iter());
+    fn list_round_trips_and_detects_corruption() {
+        let list = RetiredList::after_retiring(None, &[3, 5], [2, 4, 6].into_iter());
         assert!(list.contains(1) && !list.contains(2) && list.contains(3) && !list.contains(6));
 
-        let later = Retired::after(Some(&list), &[2], [4, 6].into_iter());
+        let later = RetiredList::after_retiring(Some(&list), &[2], [4, 6].into_iter());
         assert_eq!(
             (
                 later.first,
@@ -155,12 +155,12 @@ mod tests {
         );
 
         let bytes = list.encode();
-        assert_eq!(Retired::decode(&bytes), Ok(list));
+        assert_eq!(RetiredList::decode(&bytes), Ok(list));
         for i in 0..bytes.len() {
             let mut changed = bytes.clone();
             changed[i] ^= 1;
-            assert!(Retired::decode(&changed).is_err(), "byte {i}");
-            assert!(Retired::decode(&bytes[..i]).is_err(), "cut at {i}");
+            assert!(RetiredList::decode(&changed).is_err(), "byte {i}");
+            assert!(RetiredList::decode(&bytes[..i]).is_err(), "cut at {i}");
         }
     }
 }

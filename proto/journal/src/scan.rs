@@ -50,7 +50,7 @@ impl Found<'_> {
 }
 
 /// What the scanner found at an offset.
-pub(crate) enum Step {
+pub(crate) enum ScanStep {
     /// A valid record. Its `meta` is in the scanner's `meta` field.
     Record(RecordHeader),
     /// The seal, which ends the segment.
@@ -111,20 +111,20 @@ impl Scanner {
     }
 
     /// Examines the current offset without advancing.
-    pub(crate) fn peek(&mut self) -> io::Result<Step> {
+    pub(crate) fn peek(&mut self) -> io::Result<ScanStep> {
         self.met_unreadable = false;
         let here = self.record_at(self.offset)?;
         let Some(header) = here.filter(|h| h.durable_before <= h.position.offset) else {
-            return Ok(Step::Nothing);
+            return Ok(ScanStep::Nothing);
         };
         if self.verify_payload && !self.payload_is_valid(&header)? {
-            return Ok(Step::Nothing);
+            return Ok(ScanStep::Nothing);
         }
 
         Ok(if header.kind == KIND_SEAL {
-            Step::Seal
+            ScanStep::Seal
         } else {
-            Step::Record(header)
+            ScanStep::Record(header)
         })
     }
 
@@ -260,10 +260,10 @@ impl Scanner {
         let mut at = start;
         while at < end {
             let next = (at / IO_BLOCK * IO_BLOCK + IO_BLOCK).min(end);
-            let piece = &mut self.window[(at - start) as usize..(next - start) as usize];
-            match self.file.read_at(piece, at) {
+            let block = &mut self.window[(at - start) as usize..(next - start) as usize];
+            match self.file.read_at(block, at) {
                 Err(error) if is_unreadable(&error) => {
-                    piece.fill(0);
+                    block.fill(0);
                     if self.unreadable.insert(at / IO_BLOCK * IO_BLOCK) {
                         tracing::error!(
                             name: "the_disk_can_t_read_a_piece_of_a_segment",

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::disk::{Disk, DiskFile};
 use crate::format::{SEGMENT_FOOTER, Salt, encode_segment_header, segment_name};
 use crate::options::Nonces;
-use crate::retired::Retired;
+use crate::retired::RetiredList;
 
 /// The open segment files, shared between the writer and the readers.
 pub(crate) struct Segments {
@@ -22,7 +22,7 @@ pub(crate) struct Segments {
     /// Total size of all segments in bytes.
     bytes: AtomicU64,
     /// Copy of the on-disk retired list. `None` if segments have only ever been removed oldest first.
-    retired: Mutex<Option<Retired>>,
+    retired: Mutex<Option<RetiredList>>,
 }
 
 /// An open segment.
@@ -118,7 +118,7 @@ impl Segments {
         Ok(())
     }
 
-    pub(crate) fn set_retired(&self, retired: Option<Retired>) {
+    pub(crate) fn set_retired(&self, retired: Option<RetiredList>) {
         *self.retired.lock().unwrap_or_else(PoisonError::into_inner) = retired;
     }
 
@@ -144,7 +144,7 @@ impl Segments {
         let mut retired = self.retired.lock().unwrap_or_else(PoisonError::into_inner);
         if retired.is_some() || !numbers.starts_with(gone) {
             let kept = numbers.iter().copied().filter(|n| !gone.contains(n));
-            let next = Retired::after(retired.as_ref(), gone, kept);
+            let next = RetiredList::after_retiring(retired.as_ref(), gone, kept);
             next.save(&*self.disk)?;
             *retired = Some(next);
         }

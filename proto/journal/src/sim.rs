@@ -57,7 +57,7 @@ impl FileState {
 }
 
 #[derive(Default)]
-struct World {
+struct DiskState {
     files: Vec<FileState>,
     entries: BTreeMap<String, usize>,
     durable_entries: BTreeMap<String, usize>,
@@ -65,15 +65,15 @@ struct World {
     fault: Option<(u64, Fault)>,
     /// Unreadable sectors, as file index and sector number.
     unreadable: BTreeSet<(usize, usize)>,
-    off: bool,
+    is_powered_off: bool,
 }
 
 /// A simulated directory. Clones share the same state.
 #[derive(Clone, Default)]
-pub struct SimDisk(Arc<Mutex<World>>);
+pub struct SimDisk(Arc<Mutex<DiskState>>);
 
 struct SimFile {
-    world: Arc<Mutex<World>>,
+    state: Arc<Mutex<DiskState>>,
     index: usize,
 }
 
@@ -90,14 +90,14 @@ impl Rng {
     }
 }
 
-fn lock(world: &Mutex<World>) -> MutexGuard<'_, World> {
+fn lock(world: &Mutex<DiskState>) -> MutexGuard<'_, DiskState> {
     world.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl World {
+impl DiskState {
     /// Counts one operation. Fails if the power is off or a fault is scheduled for this operation.
-    fn operate(&mut self) -> io::Result<()> {
-        if self.off {
+    fn begin_operation(&mut self) -> io::Result<()> {
+        if self.is_powered_off {
             return Err(io::Error::other("the power is off"));
         }
 
@@ -105,7 +105,7 @@ impl World {
         match self.fault {
             Some((at, fault)) if at == self.operations => match fault {
                 Fault::PowerCut => {
-                    self.off = true;
+                    self.is_powered_off = true;
                     Err(io::Error::other("the power failed"))
                 }
                 Fault::IoError => Err(io::Error::other("injected I/O error")),
@@ -117,7 +117,7 @@ impl World {
     }
 }
 
-impl World {
+impl DiskState {
     fn unreadable_in(&self, file: usize, bytes: Range<usize>) -> impl Iterator<Item = usize> {
         let sectors = (file, bytes.start / SECTOR)..(file, bytes.end.div_ceil(SECTOR));
         self.unreadable.range(sectors).map(|(_, sector)| *sector)
@@ -126,11 +126,11 @@ impl World {
     /// Makes fully overwritten sectors readable again. A partial overwrite of an unreadable sector fails,
     /// because the sector would have to be read first.
     fn overwrite(&mut self, file: usize, bytes: Range<usize>) -> io::Result<()> {
-        let met: Vec<usize> = self.unreadable_in(file, bytes.clone()).collect();
-        for sector in met {
+        let sectors: Vec<usize> = self.unreadable_in(file, bytes.clone()).collect();
+        for sector in sectors {
             let end = ((sector + 1) * SECTOR).min(self.files[file].volatile.len());
             if sector * SECTOR < bytes.start || end > bytes.end {
-                return Err(unreadable());
+                return Err(media_error());
             }
             self.unreadable.remove(&(file, sector));
         }
@@ -138,7 +138,7 @@ impl World {
     }
 }
 
-fn unreadable() -> io::Error {
+fn media_error() -> io::Error {
     rustix::io::Errno::IO.into()
 }
 
@@ -176,12 +176,12 @@ impl SimDisk {
 
         let durable_entries = entries.clone();
         let unreadable = world.unreadable.clone();
-        let world = World {
+        let world = DiskState {
             files,
             entries,
             durable_entries,
             unreadable,
-            ..World::default()
+            ..DiskState::default()
         };
         Self(Arc::new(Mutex::new(world)))
     }
@@ -199,12 +199,12 @@ impl SimDisk {
         let entries = world.entries.clone();
         let durable_entries = world.durable_entries.clone();
         let unreadable = world.unreadable.clone();
-        let world = World {
+        let world = DiskState {
             files,
             entries,
             durable_entries,
             unreadable,
-            ..World::default()
+            ..DiskState::default()
         };
         Self(Arc::new(Mutex::new(world)))
     }
@@ -264,7 +264,7 @@ fn after_crash(file: &FileState, how: Crash, rng: &mut Rng) -> FileState {
 impl Disk for SimDisk {
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
         let mut world = lock(&self.0);
-        world.operate()?;
+        world.begin_operation()?;
         if world.entries.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
@@ -276,7 +276,7 @@ impl Disk for SimDisk {
         });
         world.entries.insert(name.to_string(), index);
         Ok(Arc::new(SimFile {
-            world: self.0.clone(),
+            state: self.0.clone(),
             index,
         }))
     }
@@ -285,7 +285,7 @@ impl Disk for SimDisk {
         let world = lock(&self.0);
         let index = *world.entries.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(Arc::new(SimFile {
-            world: self.0.clone(),
+            state: self.0.clone(),
             index,
         }))
     }
@@ -296,7 +296,7 @@ impl Disk for SimDisk {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut world = lock(&self.0);
-        world.operate()?;
+        world.begin_operation()?;
         let index = world.entries.remove(from).ok_or(io::ErrorKind::NotFound)?;
         world.entries.insert(to.to_string(), index);
         Ok(())
@@ -307,14 +307,14 @@ impl Disk for SimDisk {
         if !world.entries.contains_key(name) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        world.operate()?;
+        world.begin_operation()?;
         world.entries.remove(name);
         Ok(())
     }
 
     fn sync_dir(&self) -> io::Result<()> {
         let mut world = lock(&self.0);
-        world.operate()?;
+        world.begin_operation()?;
         world.durable_entries = world.entries.clone();
         Ok(())
     }
@@ -322,8 +322,8 @@ impl Disk for SimDisk {
 
 impl DiskFile for SimFile {
     fn write_at(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
-        let mut world = lock(&self.world);
-        let outcome = world.operate();
+        let mut world = lock(&self.state);
+        let outcome = world.begin_operation();
         let data = parts.concat();
         let start = offset as usize;
         world.overwrite(self.index, start..start + data.len())?;
@@ -337,7 +337,7 @@ impl DiskFile for SimFile {
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let world = lock(&self.world);
+        let world = lock(&self.state);
         let file = &world.files[self.index];
         let start = offset as usize;
         if world
@@ -345,7 +345,7 @@ impl DiskFile for SimFile {
             .next()
             .is_some()
         {
-            return Err(unreadable());
+            return Err(media_error());
         }
 
         let bytes = file.volatile.get(start..start + buffer.len());
@@ -355,7 +355,7 @@ impl DiskFile for SimFile {
 
     /// Reports the first run of readable sectors that hold only zeros.
     fn next_unwritten(&self, offset: u64) -> Option<Range<u64>> {
-        let world = lock(&self.world);
+        let world = lock(&self.state);
         let (sectors, _) = world.files[self.index].volatile.as_chunks::<SECTOR>();
         let is_unwritten = |number: &usize| {
             sectors[*number] == [0; SECTOR] && !world.unreadable.contains(&(self.index, *number))
@@ -367,7 +367,7 @@ impl DiskFile for SimFile {
     }
 
     fn forget_cached(&self, offset: u64, length: u64) {
-        let mut world = lock(&self.world);
+        let mut world = lock(&self.state);
         let file = &mut world.files[self.index];
         let mut fresh = file.durable.clone();
         // Dirty pages are not evicted.
@@ -381,9 +381,9 @@ impl DiskFile for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let mut world = lock(&self.world);
+        let mut world = lock(&self.state);
         let failing = world.fault == Some((world.operations + 1, Fault::IoError));
-        let outcome = world.operate();
+        let outcome = world.begin_operation();
 
         let file = &mut world.files[self.index];
         match outcome {
@@ -404,6 +404,6 @@ impl DiskFile for SimFile {
     }
 
     fn size(&self) -> io::Result<u64> {
-        Ok(lock(&self.world).files[self.index].volatile.len() as u64)
+        Ok(lock(&self.state).files[self.index].volatile.len() as u64)
     }
 }

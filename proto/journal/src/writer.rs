@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use crate::delays::Delays;
+use crate::delays::LatencyTracker;
 use crate::disk::DiskFile;
 use crate::error::AppendError;
 use crate::format::{
@@ -36,21 +36,21 @@ const DIRECT_IO_MIN_BYTES: u64 = 192 << 10;
 /// Bytes of zeros to write ahead of the tail.
 const ZERO_AHEAD: u64 = 2 << 20;
 /// Idle time after which a sync marker is written after the last batch.
-const IDLE: Duration = Duration::from_millis(50);
+const SYNC_MARKER_DELAY: Duration = Duration::from_millis(50);
 /// Minimum interval between warnings about resource exhaustion.
 const WARN_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of queued appends, regardless of their size.
 const QUEUE_APPENDS: usize = 8192;
 
 /// A queued group of records, which are written to one segment and acknowledged together.
-pub(crate) struct Append {
+pub(crate) struct QueuedAppend {
     pub(crate) records: Vec<Record>,
     pub(crate) done: Completion,
     /// Whether the append may use the reserve.
     pub(crate) maintenance: bool,
 }
 
-impl Append {
+impl QueuedAppend {
     fn bytes(&self) -> u64 {
         self.records.iter().map(Record::size).sum()
     }
@@ -58,25 +58,25 @@ impl Append {
 
 #[derive(Default)]
 struct QueueState {
-    appends: VecDeque<Append>,
+    appends: VecDeque<QueuedAppend>,
     bytes: u64,
     closed: bool,
     fenced: Option<String>,
 }
 
 /// The writer's queue, limited in both appends and bytes. A full queue returns `Busy` immediately.
-pub(crate) struct Queue {
+pub(crate) struct AppendQueue {
     limit: u64,
     state: Mutex<QueueState>,
-    news: Condvar,
+    changed: Condvar,
 }
 
-impl Queue {
+impl AppendQueue {
     pub(crate) fn new(limit: usize) -> Self {
         Self {
             limit: limit as u64,
             state: Mutex::default(),
-            news: Condvar::new(),
+            changed: Condvar::new(),
         }
     }
 
@@ -86,7 +86,7 @@ impl Queue {
 
     // The append is returned with the error, so that its completion callback runs outside the lock.
     #[allow(clippy::result_large_err)]
-    pub(crate) fn push(&self, append: Append) -> Result<(), (Append, AppendError)> {
+    pub(crate) fn push(&self, append: QueuedAppend) -> Result<(), (QueuedAppend, AppendError)> {
         let bytes = append.bytes();
         let mut state = self.lock();
         if let Some(why) = &state.fenced {
@@ -105,13 +105,13 @@ impl Queue {
 
         state.bytes += bytes;
         state.appends.push_back(append);
-        self.news.notify_one();
+        self.changed.notify_one();
         Ok(())
     }
 
-    /// Waits for appends and takes one batch. If `wake` is set, returns an empty batch after `IDLE` without
+    /// Waits for appends and takes one batch. If `wake` is set, returns an empty batch after `SYNC_MARKER_DELAY` without
     /// appends. Returns `None` once the queue is closed and empty.
-    fn take(&self, wake: bool) -> Option<Vec<Append>> {
+    fn take_batch(&self, wake: bool) -> Option<Vec<QueuedAppend>> {
         let mut state = self.lock();
         while state.appends.is_empty() {
             if state.closed {
@@ -119,15 +119,15 @@ impl Queue {
             }
             if !wake {
                 state = self
-                    .news
+                    .changed
                     .wait(state)
                     .unwrap_or_else(PoisonError::into_inner);
                 continue;
             }
 
             let waited = self
-                .news
-                .wait_timeout(state, IDLE)
+                .changed
+                .wait_timeout(state, SYNC_MARKER_DELAY)
                 .unwrap_or_else(PoisonError::into_inner);
             state = waited.0;
             if waited.1.timed_out() && state.appends.is_empty() && !state.closed {
@@ -151,7 +151,7 @@ impl Queue {
     }
 
     /// Rejects all future appends, and returns the queued appends for the caller to fail.
-    fn fence(&self, why: &str) -> Vec<Append> {
+    fn fence(&self, why: &str) -> Vec<QueuedAppend> {
         let mut state = self.lock();
         state.fenced = Some(why.to_string());
         state.bytes = 0;
@@ -164,27 +164,27 @@ impl Queue {
 
     pub(crate) fn close(&self) {
         self.lock().closed = true;
-        self.news.notify_all();
+        self.changed.notify_all();
     }
 }
 
 /// The state of the writer thread.
 pub(crate) struct Writer {
     segments: Arc<Segments>,
-    queue: Arc<Queue>,
-    writes: Arc<Delays>,
+    queue: Arc<AppendQueue>,
+    write_latency: Arc<LatencyTracker>,
     limits: Limits,
     tail: Option<Tail>,
     /// Offset up to which the current segment is known to be durable. Excludes a trailing sync marker.
     synced: u64,
     /// Whether the last batch still needs a sync marker.
-    unmarked: bool,
+    needs_sync_marker: bool,
     /// Offset up to which the current segment's blocks have been written at least once, with data or zeros.
     zeroed: u64,
     /// Moving average of the batch size in bytes.
     mean_batch: u64,
     /// Time of the last warning about resource exhaustion.
-    warned: Option<Instant>,
+    last_warning_at: Option<Instant>,
 }
 
 /// The size limits of a journal.
@@ -196,7 +196,7 @@ pub(crate) struct Limits {
 }
 
 /// The reason a batch could not be written.
-enum Stop {
+enum BatchError {
     /// There is no space for a new segment. The journal is unchanged.
     Full,
     /// The process lacks the file descriptors or memory for a new segment. The journal is unchanged.
@@ -208,8 +208,8 @@ enum Stop {
 impl Writer {
     pub(crate) fn new(
         segments: Arc<Segments>,
-        queue: Arc<Queue>,
-        writes: Arc<Delays>,
+        queue: Arc<AppendQueue>,
+        write_latency: Arc<LatencyTracker>,
         limits: Limits,
         tail: Option<Tail>,
     ) -> Self {
@@ -218,21 +218,21 @@ impl Writer {
         Self {
             segments,
             queue,
-            writes,
+            write_latency,
             limits,
             tail,
             synced,
-            unmarked: false,
+            needs_sync_marker: false,
             zeroed: 0,
             mean_batch: 0,
-            warned: None,
+            last_warning_at: None,
         }
     }
 
     pub(crate) fn run(mut self) {
-        while let Some(batch) = self.queue.take(self.unmarked) {
+        while let Some(batch) = self.queue.take_batch(self.needs_sync_marker) {
             if batch.is_empty() {
-                self.mark();
+                self.write_sync_marker();
                 continue;
             }
 
@@ -242,33 +242,33 @@ impl Writer {
                 match self.write_some(&mut rest) {
                     Ok(()) => {}
                     // Fail only the first append. The next may be smaller, or allowed to use the reserve.
-                    Err(Stop::Full) => {
+                    Err(BatchError::Full) => {
                         if let Some(append) = rest.pop_front() {
                             (append.done)(Err(AppendError::Full));
                         }
                     }
-                    Err(Stop::Busy(error)) => {
+                    Err(BatchError::Busy(error)) => {
                         self.warn(&error);
                         if let Some(append) = rest.pop_front() {
                             (append.done)(Err(AppendError::Busy));
                         }
                     }
-                    Err(Stop::Fence(error)) => {
+                    Err(BatchError::Fence(error)) => {
                         self.fence(rest, &error);
-                        self.unmarked = false;
+                        self.needs_sync_marker = false;
                         break;
                     }
                 }
             }
         }
 
-        if self.unmarked {
-            self.mark();
+        if self.needs_sync_marker {
+            self.write_sync_marker();
         }
     }
 
     /// Writes and syncs as many appends as fit in the segment, and acknowledges them.
-    fn write_some(&mut self, appends: &mut VecDeque<Append>) -> Result<(), Stop> {
+    fn write_some(&mut self, appends: &mut VecDeque<QueuedAppend>) -> Result<(), BatchError> {
         let Some(first) = appends.front() else {
             return Ok(());
         };
@@ -279,12 +279,12 @@ impl Writer {
         };
 
         let start = tail.offset;
-        let mut runs = Runs::at(start);
+        let mut runs = WriteRuns::at(start);
         let mut offset = start;
         let mut taken = Vec::new();
         while let Some(next) = appends.front() {
-            let is_in_turn = next.maintenance || !in_reserve;
-            if !is_in_turn || offset + next.bytes() + SEAL_SIZE > tail.size {
+            let is_allowed = next.maintenance || !in_reserve;
+            if !is_allowed || offset + next.bytes() + SEAL_SIZE > tail.size {
                 break;
             }
             let Some(append) = appends.pop_front() else {
@@ -300,8 +300,9 @@ impl Writer {
                 encode(
                     record,
                     position,
-                    (self.synced, tail.salt),
-                    runs.next(record, offset),
+                    self.synced,
+                    tail.salt,
+                    runs.parts_for(record, offset),
                 );
                 offset += record.size();
                 positions.push(position);
@@ -320,7 +321,7 @@ impl Writer {
         }
         let zeroed = self.zeroed.max(zeros.end);
 
-        let written = self.writes.write(|| {
+        let written = self.write_latency.write(|| {
             runs.write(&*tail.file)?;
             if !zeros.is_empty() {
                 tail.file.write_zeros(zeros)?;
@@ -331,7 +332,7 @@ impl Writer {
             Ok(()) => {
                 tail.offset = offset;
                 self.synced = offset;
-                self.unmarked = true;
+                self.needs_sync_marker = true;
                 self.zeroed = zeroed;
                 for (done, positions) in taken {
                     done(Ok(positions));
@@ -343,15 +344,15 @@ impl Writer {
                 for (done, _) in taken {
                     done(Err(AppendError::Fenced(why.clone())));
                 }
-                Err(Stop::Fence(error))
+                Err(BatchError::Fence(error))
             }
         }
     }
 
     /// Writes a sync marker after the last batch, if it fits. The marker is not synced, because losing it is
     /// harmless. Errors are ignored; the next batch will hit them again.
-    fn mark(&mut self) {
-        self.unmarked = false;
+    fn write_sync_marker(&mut self) {
+        self.needs_sync_marker = false;
         let Some(tail) = &mut self.tail else { return };
         let record = Record {
             kind: KIND_MARK,
@@ -366,7 +367,7 @@ impl Writer {
             segment: tail.segment,
             offset: tail.offset,
         };
-        encode(&record, position, (self.synced, tail.salt), &mut parts);
+        encode(&record, position, self.synced, tail.salt, &mut parts);
         if tail.file.write_at(&parts, tail.offset).is_ok() {
             tail.offset += record.size();
         }
@@ -383,9 +384,9 @@ impl Writer {
     }
 
     /// Seals the current segment and starts a new one if `bytes` more would not fit.
-    fn make_room(&mut self, bytes: u64, maintenance: bool) -> Result<(), Stop> {
+    fn make_room(&mut self, bytes: u64, maintenance: bool) -> Result<(), BatchError> {
         if !maintenance && self.in_reserve() {
-            return Err(Stop::Full);
+            return Err(BatchError::Full);
         }
         if let Some(tail) = &self.tail
             && tail.offset + bytes + SEAL_SIZE <= tail.size
@@ -407,7 +408,7 @@ impl Writer {
             max_bytes.saturating_sub(reserve_bytes)
         };
         if self.segments.bytes() + size > room {
-            return Err(Stop::Full);
+            return Err(BatchError::Full);
         }
 
         // Create the new segment before sealing the old one, so that the old one stays open if the disk is
@@ -416,21 +417,21 @@ impl Writer {
             self.segments
                 .create(number, size)
                 .map_err(|error| match IoFault::of(&error) {
-                    IoFault::Full => Stop::Full,
+                    IoFault::Full => BatchError::Full,
                     // Nothing has been written yet, so there is no need to fence.
-                    IoFault::Process => Stop::Busy(error),
-                    IoFault::Medium | IoFault::Disk => Stop::Fence(error),
+                    IoFault::Process => BatchError::Busy(error),
+                    IoFault::Medium | IoFault::Disk => BatchError::Fence(error),
                 })?;
         let salt =
             self.segments
                 .prepare(number, size, &file)
                 .map_err(|error| match IoFault::of(&error) {
-                    IoFault::Full => Stop::Full,
-                    _ => Stop::Fence(error),
+                    IoFault::Full => BatchError::Full,
+                    _ => BatchError::Fence(error),
                 })?;
 
         if let Some(old) = &self.tail {
-            seal(old, self.synced).map_err(Stop::Fence)?;
+            seal(old, self.synced).map_err(BatchError::Fence)?;
         }
 
         let segment = Segment {
@@ -440,7 +441,7 @@ impl Writer {
         };
         self.segments
             .publish(number, segment)
-            .map_err(Stop::Fence)?;
+            .map_err(BatchError::Fence)?;
 
         let size = size - SEGMENT_FOOTER;
         self.tail = Some(Tail {
@@ -457,8 +458,11 @@ impl Writer {
 
     /// Logs a warning about resource exhaustion, at most once per second.
     fn warn(&mut self, error: &io::Error) {
-        if self.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-            self.warned = Some(Instant::now());
+        if self
+            .last_warning_at
+            .is_none_or(|at| at.elapsed() >= WARN_EVERY)
+        {
+            self.last_warning_at = Some(Instant::now());
             tracing::warn!(
                 name: "no_new_segment_can_be_made_for_now_raise_the_limit_of_open_files_or_add_memory",
                 %error,
@@ -467,7 +471,7 @@ impl Writer {
         }
     }
 
-    fn fence(&self, rest: VecDeque<Append>, error: &io::Error) {
+    fn fence(&self, rest: VecDeque<QueuedAppend>, error: &io::Error) {
         let why = error.to_string();
         tracing::error!(
             name: "a_write_failed_the_journal_takes_nothing_more",
@@ -498,7 +502,7 @@ fn seal(tail: &Tail, synced: u64) -> io::Result<()> {
         kind: KIND_SEAL,
         ..Record::default()
     };
-    encode(&record, position, (synced, tail.salt), &mut parts);
+    encode(&record, position, synced, tail.salt, &mut parts);
 
     tail.file.write_at(&parts, tail.offset)?;
     tail.file.sync_data()
@@ -506,17 +510,17 @@ fn seal(tail: &Tail, synced: u64) -> io::Result<()> {
 
 /// The writes of a batch, split into contiguous runs: large cold records use direct I/O, and all others are
 /// buffered.
-struct Runs(Vec<Run>);
+struct WriteRuns(Vec<WriteRun>);
 
-struct Run {
+struct WriteRun {
     cold: bool,
     offset: u64,
     parts: Vec<Bytes>,
 }
 
-impl Runs {
+impl WriteRuns {
     fn at(offset: u64) -> Self {
-        Self(vec![Run {
+        Self(vec![WriteRun {
             cold: false,
             offset,
             parts: Vec::new(),
@@ -524,13 +528,13 @@ impl Runs {
     }
 
     /// Returns the buffer list of the run for a record that starts at `offset`.
-    fn next(&mut self, record: &Record, offset: u64) -> &mut Vec<Bytes> {
+    fn parts_for(&mut self, record: &Record, offset: u64) -> &mut Vec<Bytes> {
         self.run(record.cold && record.size() >= DIRECT_IO_MIN_BYTES, offset)
     }
 
     fn run(&mut self, cold: bool, offset: u64) -> &mut Vec<Bytes> {
         if self.0.last().is_none_or(|run| run.cold != cold) {
-            self.0.push(Run {
+            self.0.push(WriteRun {
                 cold,
                 offset,
                 parts: Vec::new(),
@@ -555,7 +559,8 @@ impl Runs {
 fn encode(
     record: &Record,
     position: Position,
-    (durable_before, salt): (u64, Salt),
+    durable_before: u64,
+    salt: Salt,
     parts: &mut Vec<Bytes>,
 ) {
     let payload_length = record.payload_length();

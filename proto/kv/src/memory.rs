@@ -9,11 +9,11 @@ type Map = std::collections::BTreeMap<Vec<u8>, Vec<u8>>;
 /// An in-memory store, for testing code that is built on [`Store`].
 #[derive(Default)]
 pub struct MemoryStore {
-    now: Arc<RwLock<Map>>,
+    current: Arc<RwLock<Map>>,
     /// Contents as of the last flush.
     flushed: RwLock<Map>,
     /// Staging contents for the next swap.
-    beside: Arc<RwLock<Map>>,
+    staging: Arc<RwLock<Map>>,
 }
 
 #[allow(clippy::unwrap_used)] // A poisoned lock means that the test has already failed.
@@ -22,9 +22,9 @@ impl MemoryStore {
     pub fn as_flushed(&self) -> Self {
         let flushed = self.flushed.read().unwrap().clone();
         Self {
-            now: Arc::new(flushed.clone().into()),
+            current: Arc::new(flushed.clone().into()),
             flushed: flushed.into(),
-            beside: Arc::default(),
+            staging: Arc::default(),
         }
     }
 }
@@ -40,7 +40,7 @@ impl Freeze for MemoryStore {
 #[allow(clippy::unwrap_used)] // A poisoned lock means that the test has already failed.
 impl Store for MemoryStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        Ok(self.now.read().unwrap().get(key).cloned())
+        Ok(self.current.read().unwrap().get(key).cloned())
     }
 
     fn scan_within(
@@ -49,7 +49,7 @@ impl Store for MemoryStore {
         after: Option<&[u8]>,
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
-        let map = self.now.read().unwrap();
+        let map = self.current.read().unwrap();
         crate::page(
             map.range(crate::range_of(prefix, after))
                 .take(limit)
@@ -60,7 +60,7 @@ impl Store for MemoryStore {
     }
 
     fn apply(&self, changes: &Changes) -> Result<(), StoreError> {
-        let mut map = self.now.write().unwrap();
+        let mut map = self.current.write().unwrap();
         for (key, value) in changes {
             match value {
                 Some(value) => map.insert(key.clone(), value.clone()),
@@ -71,25 +71,25 @@ impl Store for MemoryStore {
     }
 
     fn flush(&self) {
-        let now = self.now.read().unwrap().clone();
+        let now = self.current.read().unwrap().clone();
         *self.flushed.write().unwrap() = now;
     }
 
     fn clear(&self) -> Result<(), StoreError> {
-        self.now.write().unwrap().clear();
+        self.current.write().unwrap().clear();
         Ok(())
     }
 
     fn beside(&self) -> Result<Box<dyn Store>, StoreError> {
-        self.beside.write().unwrap().clear();
+        self.staging.write().unwrap().clear();
         Ok(Box::new(Self {
-            now: self.beside.clone(),
+            current: self.staging.clone(),
             ..Self::default()
         }))
     }
 
     fn swap_in(&self) -> Result<(), StoreError> {
-        *self.now.write().unwrap() = std::mem::take(&mut *self.beside.write().unwrap());
+        *self.current.write().unwrap() = std::mem::take(&mut *self.staging.write().unwrap());
         Ok(())
     }
 }

@@ -16,11 +16,11 @@ use crate::manifest::Manifest;
 const MAGIC: &[u8; 8] = b"WMALLMAN";
 const VERSION: u8 = 1;
 /// Length in bytes of every block's header: magic, version, kind, and zero padding to a multiple of 8.
-const HEAD: usize = 16;
-const PART: u8 = 1;
-const ROOT: u8 = 2;
+const HEADER_BYTES: usize = 16;
+const KIND_PART: u8 = 1;
+const KIND_ROOT: u8 = 2;
 /// Length in bytes of the fields after a root block's header: size, chunk size and number of parts.
-const ROOT_HEAD: usize = 16;
+const ROOT_FIELDS_BYTES: usize = 16;
 /// Maximum number of parts in a root block. Equals the limit for an upload.
 const MAX_PARTS: usize = 1024;
 
@@ -50,25 +50,26 @@ pub fn has_blocks(size: u64, chunk_size: u32) -> bool {
 /// Returns true if a piece of this length could be a manifest block. The length alone rules out almost all
 /// other pieces.
 pub fn may_be_block(length: u32) -> bool {
-    const PART_LENGTH: usize = HEAD + 32 * MAX_CHUNKS_PER_COMMIT;
-    const LONGEST_ROOT: usize = HEAD + ROOT_HEAD + 32 * (MAX_PARTS + MAX_CHUNKS_PER_COMMIT);
+    const PART_LENGTH: usize = HEADER_BYTES + 32 * MAX_CHUNKS_PER_COMMIT;
+    const LONGEST_ROOT: usize =
+        HEADER_BYTES + ROOT_FIELDS_BYTES + 32 * (MAX_PARTS + MAX_CHUNKS_PER_COMMIT);
     let length = length as usize;
-    let root = (HEAD + ROOT_HEAD..=LONGEST_ROOT).contains(&length)
-        && (length - HEAD - ROOT_HEAD).is_multiple_of(32);
+    let root = (HEADER_BYTES + ROOT_FIELDS_BYTES..=LONGEST_ROOT).contains(&length)
+        && (length - HEADER_BYTES - ROOT_FIELDS_BYTES).is_multiple_of(32);
     length == PART_LENGTH || root
 }
 
 /// Returns true if `bytes` starts with the magic and version of a manifest block.
 pub fn begins_block(bytes: &[u8]) -> bool {
-    bytes.len() >= HEAD && bytes.starts_with(MAGIC) && bytes[8] == VERSION
+    bytes.len() >= HEADER_BYTES && bytes.starts_with(MAGIC) && bytes[8] == VERSION
 }
 
 impl Block {
     /// Encodes the block for storage.
     pub fn encode(&self) -> Vec<u8> {
         let (kind, lists): (u8, [&[ChunkId]; 2]) = match self {
-            Self::Part(chunks) => (PART, [chunks, &[]]),
-            Self::Root { parts, rest, .. } => (ROOT, [parts, rest]),
+            Self::Part(chunks) => (KIND_PART, [chunks, &[]]),
+            Self::Root { parts, rest, .. } => (KIND_ROOT, [parts, rest]),
         };
 
         let mut out = MAGIC.to_vec();
@@ -94,22 +95,21 @@ impl Block {
 
     /// Decodes a block. Returns `None` if `bytes` is not a valid block.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (head, body) = bytes.split_first_chunk::<HEAD>()?;
+        let (head, body) = bytes.split_first_chunk::<HEADER_BYTES>()?;
         if head[..8] != *MAGIC || head[8] != VERSION || head[10..] != [0; 6] {
             return None;
         }
 
         match head[9] {
-            PART => {
-                Some(Self::Part(ids(body)?)).filter(|_| body.len() == 32 * MAX_CHUNKS_PER_COMMIT)
-            }
-            ROOT => {
-                let (numbers, body) = body.split_first_chunk::<ROOT_HEAD>()?;
+            KIND_PART => Some(Self::Part(decode_ids(body)?))
+                .filter(|_| body.len() == 32 * MAX_CHUNKS_PER_COMMIT),
+            KIND_ROOT => {
+                let (numbers, body) = body.split_first_chunk::<ROOT_FIELDS_BYTES>()?;
                 let (size, numbers) = numbers.split_first_chunk::<8>()?;
                 let (chunk_size, parts) = numbers.split_first_chunk::<4>()?;
                 let parts = u32::from_le_bytes(parts.try_into().ok()?) as usize;
 
-                let mut parts_and_rest = ids(body)?;
+                let mut parts_and_rest = decode_ids(body)?;
                 if parts > MAX_PARTS || parts > parts_and_rest.len() {
                     return None;
                 }
@@ -129,7 +129,7 @@ impl Block {
     }
 }
 
-fn ids(bytes: &[u8]) -> Option<Vec<ChunkId>> {
+fn decode_ids(bytes: &[u8]) -> Option<Vec<ChunkId>> {
     let (ids, []) = bytes.as_chunks::<32>() else {
         return None;
     };
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_lead_back_to_the_manifest() {
+    fn manifest_round_trips_through_blocks() {
         let m = MAX_CHUNKS_PER_COMMIT;
         for (count, blocks) in [
             (0, 1),
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_one_usual_chunk_needs_no_block() {
+    fn single_default_chunk_needs_no_block() {
         let chunk = ChunkId::of(b"x");
         let one = Manifest::new(1, DEFAULT_CHUNK_SIZE, vec![chunk]).unwrap();
         assert!(one.blocks().is_empty());
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_pinned() {
+    fn layout_is_pinned() {
         let chunks = vec![ChunkId([1; 32]), ChunkId([2; 32])];
         let manifest = Manifest::new(100_000, MIN_CHUNK_SIZE, chunks).unwrap();
         let blocks = manifest.blocks();

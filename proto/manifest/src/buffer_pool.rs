@@ -13,46 +13,46 @@ const MAX_IDLE_BYTES: usize = 16 << 20;
 /// Minimum size in bytes of a pooled buffer. Smaller ones are cheap to allocate and would be numerous.
 const MIN_POOLED_BYTES: usize = 64 << 10;
 
-static KEPT: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
+static IDLE_BUFFERS: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
 /// Returns a buffer of `length` bytes with arbitrary contents.
 pub(crate) fn buffer(length: usize) -> Vec<u8> {
-    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut idle = IDLE_BUFFERS.lock().unwrap_or_else(PoisonError::into_inner);
     // Leave much larger buffers for callers that need them.
     let fits = |b: &Vec<u8>| b.capacity() >= length && b.capacity() / 2 <= length;
-    let mut buffer = match kept.iter().rposition(fits) {
-        Some(i) => kept.swap_remove(i),
+    let mut buffer = match idle.iter().rposition(fits) {
+        Some(i) => idle.swap_remove(i),
         None => return vec![0; length],
     };
-    drop(kept);
+    drop(idle);
 
     buffer.resize(length, 0);
     buffer
 }
 
 /// Converts the buffer to `Bytes`. It returns to the pool when the last clone is dropped.
-pub(crate) fn lend(buffer: Vec<u8>) -> Bytes {
-    Bytes::from_owner(Lent(buffer))
+pub(crate) fn into_pooled_bytes(buffer: Vec<u8>) -> Bytes {
+    Bytes::from_owner(PooledBuffer(buffer))
 }
 
-struct Lent(Vec<u8>);
+struct PooledBuffer(Vec<u8>);
 
-impl AsRef<[u8]> for Lent {
+impl AsRef<[u8]> for PooledBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }
 }
 
-impl Drop for Lent {
+impl Drop for PooledBuffer {
     fn drop(&mut self) {
         if !(MIN_POOLED_BYTES..=MAX_IDLE_BYTES).contains(&self.0.capacity()) {
             return;
         }
 
-        let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.push(std::mem::take(&mut self.0));
-        while kept.iter().map(Vec::capacity).sum::<usize>() > MAX_IDLE_BYTES {
-            kept.remove(0);
+        let mut idle = IDLE_BUFFERS.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.push(std::mem::take(&mut self.0));
+        while idle.iter().map(Vec::capacity).sum::<usize>() > MAX_IDLE_BYTES {
+            idle.remove(0);
         }
     }
 }
@@ -63,12 +63,15 @@ mod tests {
 
     #[test]
     fn idle_buffers_are_pooled_up_to_the_limit() {
-        let lent: Vec<Bytes> = (0..40).map(|_| lend(vec![7; 1 << 20])).collect();
+        let lent: Vec<Bytes> = (0..40)
+            .map(|_| into_pooled_bytes(vec![7; 1 << 20]))
+            .collect();
         let copy = lent[0].clone();
         drop(lent);
 
         let bytes = || {
-            KEPT.lock()
+            IDLE_BUFFERS
+                .lock()
                 .unwrap()
                 .iter()
                 .map(Vec::capacity)

@@ -90,7 +90,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn chunks_join_to_the_input_however_it_arrives(
+        fn chunks_concatenate_to_the_input(
             input in proptest::collection::vec(any::<u8>(), 0..2000),
             size in 1u32..300,
             step in 1usize..500,

@@ -38,7 +38,7 @@ pub(crate) fn gf256(data: usize, parity: usize) -> Result<Box<dyn ErasureCode>, 
     if has_simd() {
         code::<galois_8::Field>(data, parity)
     } else {
-        code::<Portable>(data, parity)
+        code::<PortableField>(data, parity)
     }
 }
 
@@ -62,9 +62,9 @@ fn has_simd() -> bool {
 
 /// GF(2^8) without the crate's C routines. [`Field`] then multiplies slices by table lookups.
 #[derive(Debug, Default, PartialEq)]
-struct Portable;
+struct PortableField;
 
-impl Field for Portable {
+impl Field for PortableField {
     const ORDER: usize = 256;
     type Elem = u8;
 
@@ -127,7 +127,7 @@ mod tests {
                 .collect();
             let slices: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
             let usual = gf256(data, parity).unwrap();
-            let portable = code::<Portable>(data, parity).unwrap();
+            let portable = code::<PortableField>(data, parity).unwrap();
             let mut expected = vec![vec![0; 1001]; parity];
             let mut found = vec![vec![9; 1001]; parity];
             usual.encode(&slices, &mut expected).unwrap();

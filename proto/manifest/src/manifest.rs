@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn the_count_and_the_bounds_are_checked() {
+    fn chunk_count_and_size_are_validated() {
         assert_eq!(
             Manifest::new(0, 1, vec![]),
             Err(ManifestError::ChunkSize(1))
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn size_and_chunk_size_are_part_of_the_name() {
+    fn file_id_covers_size_and_chunk_size() {
         let chunks = vec![ChunkId::of(b"x")];
         let a = Manifest::new(1, 65_536, chunks.clone()).unwrap();
         let b = Manifest::new(1, 131_072, chunks.clone()).unwrap();

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shape_is_that_of_rfc_9162() {
+    fn tree_shape_matches_rfc_9162() {
         let chunks: Vec<ChunkId> = (0..70u8).map(|i| ChunkId::of(&[i])).collect();
         for n in 0..=chunks.len() {
             assert_eq!(
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_no_leaf() {
+    fn nodes_and_leaves_are_domain_separated() {
         let chunks: Vec<ChunkId> = (0..2u8).map(|i| ChunkId::of(&[i])).collect();
         assert_ne!(
             merkle_root(&[ChunkId(merkle_root(&chunks))]),

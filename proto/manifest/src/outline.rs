@@ -120,7 +120,7 @@ mod tests {
     use wmall_proto::chunk::MIN_CHUNK_SIZE;
 
     #[test]
-    fn an_outline_says_what_the_manifest_says() {
+    fn outline_matches_manifest() {
         const FULL: usize = MAX_CHUNKS_PER_COMMIT;
         for count in [
             0,
@@ -193,9 +193,9 @@ mod tests {
             Err(ManifestError::ChunkCount { .. })
         ));
 
-        let turned = chunks.iter().rev().copied().collect();
+        let reversed = chunks.iter().rev().copied().collect();
         assert!(matches!(
-            verified(vec![], turned),
+            verified(vec![], reversed),
             Err(ManifestError::WrongFile { .. })
         ));
     }

@@ -11,31 +11,31 @@ const STRIDE: usize = 16 << 10;
 pub struct PartHasher {
     hasher: blake3::Hasher,
     /// Buffered bytes after the last full stride.
-    ragged: Vec<u8>,
+    buffered: Vec<u8>,
 }
 
 impl PartHasher {
     /// Adds the next part to the hash.
     pub fn update(&mut self, mut part: &[u8]) {
-        if !self.ragged.is_empty() {
-            let (head, rest) = part.split_at(part.len().min(STRIDE - self.ragged.len()));
-            self.ragged.extend_from_slice(head);
-            if self.ragged.len() < STRIDE {
+        if !self.buffered.is_empty() {
+            let (head, rest) = part.split_at(part.len().min(STRIDE - self.buffered.len()));
+            self.buffered.extend_from_slice(head);
+            if self.buffered.len() < STRIDE {
                 return;
             }
-            self.hasher.update(&self.ragged);
-            self.ragged.clear();
+            self.hasher.update(&self.buffered);
+            self.buffered.clear();
             part = rest;
         }
 
-        let (whole, ragged) = part.split_at(part.len() / STRIDE * STRIDE);
+        let (whole, remainder) = part.split_at(part.len() / STRIDE * STRIDE);
         self.hasher.update(whole);
-        self.ragged.extend_from_slice(ragged);
+        self.buffered.extend_from_slice(remainder);
     }
 
     /// Returns the BLAKE3 digest of all parts.
     pub fn finish(mut self) -> [u8; 32] {
-        self.hasher.update(&self.ragged).finalize().into()
+        self.hasher.update(&self.buffered).finalize().into()
     }
 }
 
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_hash_is_that_of_the_whole_however_it_is_cut() {
+    fn hash_is_independent_of_part_lengths() {
         let whole: Vec<u8> = (0..200_003u32).map(|n| (n % 251) as u8).collect();
         for length in [
             1,

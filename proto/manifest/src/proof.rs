@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn every_leaf_of_every_small_tree_is_proven_and_survives_json() {
+    fn proofs_verify_after_json_round_trip() {
         for n in 1..=40 {
             let m = manifest(n);
             for i in 0..n as usize {
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_with_hashes_to_spare_or_missing_is_refused() {
+    fn path_of_wrong_length_is_rejected() {
         let m = manifest(5);
         for i in 0..5 {
             let mut proof = m.prove(i).unwrap();
@@ -296,7 +296,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_change_breaks_it(n in 1u64..64, pick: u64, what in 0..5, at: usize) {
+        fn modified_proof_is_rejected(n in 1u64..64, pick: u64, what in 0..5, at: usize) {
             let m = manifest(n);
             let mut proof = m.prove((pick % n) as usize).unwrap();
             match what {

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn every_leaf_of_every_shape_is_proven_and_no_other() {
+    fn slice_proof_verifies_only_its_own_leaf() {
         let around = [1, 2, 3, 4, 5, 7, 8, 9, 16, 63, 64, 65].map(|n| n * LEAF);
         let lengths = around
             .into_iter()

@@ -48,17 +48,17 @@ impl Stripe {
     /// Fails with [`StripeError::Code`] if the chunk is empty.
     pub fn cut(&self, parts: &[Bytes]) -> Result<Vec<Bytes>, StripeError> {
         let length: usize = parts.iter().map(Bytes::len).sum();
-        let each = length.div_ceil(self.data);
+        let shard_length = length.div_ceil(self.data);
         let mut pieces: Vec<Bytes> = (0..self.data)
-            .map(|i| piece_of(parts, i * each, each))
+            .map(|i| padded_range(parts, i * shard_length, shard_length))
             .collect();
 
         let mut parity: Vec<Vec<u8>> = (0..self.parity)
-            .map(|_| buffer_pool::buffer(each))
+            .map(|_| buffer_pool::buffer(shard_length))
             .collect();
         let data: Vec<&[u8]> = pieces.iter().map(|piece| &piece[..]).collect();
         self.code.encode(&data, &mut parity)?;
-        pieces.extend(parity.into_iter().map(buffer_pool::lend));
+        pieces.extend(parity.into_iter().map(buffer_pool::into_pooled_bytes));
         Ok(pieces)
     }
 
@@ -95,7 +95,7 @@ impl Stripe {
         pieces: Vec<Option<Vec<u8>>>,
         length: u32,
     ) -> Result<Vec<Bytes>, StripeError> {
-        let mut pieces = self.usable(pieces, length)?;
+        let mut pieces = self.usable_shards(pieces, length)?;
         if pieces[..self.data].iter().any(Option::is_none) {
             self.code.restore_data(&mut pieces)?;
         }
@@ -106,7 +106,7 @@ impl Stripe {
             .flatten()
             .map(Bytes::from)
             .collect();
-        Ok(clipped(data, length as usize))
+        Ok(truncate_parts(data, length as usize))
     }
 
     /// Decodes a chunk even if one shard is corrupt, by omitting each shard in turn until the
@@ -139,33 +139,33 @@ impl Stripe {
         length: u32,
         slot: usize,
     ) -> Result<Bytes, StripeError> {
-        let mut pieces = self.usable(pieces, length)?;
+        let mut pieces = self.usable_shards(pieces, length)?;
         if slot < self.data {
             self.code.restore_data(&mut pieces)
         } else {
             self.code.restore_all(&mut pieces)
         }?;
 
-        let none = || StripeError::Code(format!("slot {slot} is out of range"));
+        let out_of_range = || StripeError::Code(format!("slot {slot} is out of range"));
         pieces
             .into_iter()
             .nth(slot)
             .flatten()
             .map(Bytes::from)
-            .ok_or_else(none)
+            .ok_or_else(out_of_range)
     }
 
     /// Returns one entry per slot, dropping shards of the wrong length. Fails if too few remain.
-    fn usable(
+    fn usable_shards(
         &self,
         mut pieces: Vec<Option<Vec<u8>>>,
         length: u32,
     ) -> Result<Vec<Option<Vec<u8>>>, StripeError> {
-        let each = (length as usize).div_ceil(self.data);
+        let shard_length = (length as usize).div_ceil(self.data);
         pieces.resize(self.data + self.parity, None);
         pieces
             .iter_mut()
-            .for_each(|piece| *piece = piece.take().filter(|p| p.len() == each));
+            .for_each(|piece| *piece = piece.take().filter(|p| p.len() == shard_length));
 
         let good = pieces.iter().flatten().count();
         let needed = self.data;
@@ -179,7 +179,7 @@ impl Stripe {
 
 /// Returns `length` bytes from offset `start`, zero-padded past the end. A range within one part is not
 /// copied.
-fn piece_of(parts: &[Bytes], start: usize, length: usize) -> Bytes {
+fn padded_range(parts: &[Bytes], start: usize, length: usize) -> Bytes {
     let mut at = 0;
     let mut copied = Vec::new();
     for part in parts {
@@ -222,7 +222,7 @@ fn fold(shard: &[u8]) -> Bytes {
 }
 
 /// Truncates `parts` to their first `length` bytes.
-fn clipped(parts: Vec<Bytes>, length: usize) -> Vec<Bytes> {
+fn truncate_parts(parts: Vec<Bytes>, length: usize) -> Vec<Bytes> {
     let mut left = length;
     let mut out = Vec::with_capacity(parts.len());
     for mut part in parts {
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_lose_two_of_six_is_survived_and_three_is_not() {
+    fn rs_4_2_survives_two_losses_but_not_three() {
         let stripe = stripe("rs:4+2");
         let chunk = sample(100_003);
         let pieces = stripe.cut(&[Bytes::from(chunk.clone())]).unwrap();
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn parity_is_the_same_in_memory_that_was_used_before() {
+    fn reused_buffers_do_not_affect_parity() {
         let stripe = stripe("rs:4+2");
         let cut = |n: u8| {
             let chunk: Vec<u8> = sample(400_000).iter().map(|b| b ^ n).collect();
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_of_another_length_do_not_count() {
+    fn shards_of_wrong_length_are_ignored() {
         let stripe = stripe("rs:2+1");
         let pieces = stripe.cut(&[Bytes::from(sample(10))]).unwrap();
         let short = vec![
@@ -352,7 +352,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn any_pieces_that_are_enough_bring_the_chunk_back(
+        fn any_sufficient_shards_restore_the_chunk(
             (data, parity) in (1u8..9, 1u8..5),
             length in 1usize..5000,
             order: u64,

@@ -15,21 +15,21 @@ const FILE: &str = "ballast";
 
 /// Manages the ballast file of one directory, whether or not the file currently exists.
 pub struct Ballast {
-    folder: PathBuf,
+    directory: PathBuf,
     bytes: u64,
     /// The ballast is released when fewer than this many bytes are free.
     low: u64,
-    there: Mutex<bool>,
+    is_allocated: Mutex<bool>,
 }
 
 /// Returns the number of bytes that the ballast file in `folder` currently occupies.
 pub fn held_in(folder: &Path) -> u64 {
-    fs::metadata(folder.join(FILE)).map_or(0, |meta| reserved(&meta))
+    fs::metadata(folder.join(FILE)).map_or(0, |meta| reserved_bytes(&meta))
 }
 
 /// Returns a file's length if the file system has set blocks aside for it, and 0 if the file is sparse. ZFS
 /// reports somewhat fewer blocks than a file has.
-fn reserved(meta: &fs::Metadata) -> u64 {
+fn reserved_bytes(meta: &fs::Metadata) -> u64 {
     if meta.blocks() * 512 >= meta.len() / 2 {
         meta.len()
     } else {
@@ -42,7 +42,7 @@ fn reserved(meta: &fs::Metadata) -> u64 {
 /// Some file systems lack that call, and on ZFS it succeeds but reserves nothing. The bytes are random,
 /// because zeros or a repeated block would be compressed or deduplicated.
 fn fill(mut file: &File, bytes: u64) -> io::Result<()> {
-    if reserved(&file.metadata()?) == bytes {
+    if reserved_bytes(&file.metadata()?) == bytes {
         return Ok(());
     }
 
@@ -61,12 +61,12 @@ impl Ballast {
     /// Creates the file if there is enough free space. A file left by an earlier run is released immediately
     /// if space is already low.
     pub fn new(folder: PathBuf, bytes: u64, low: u64) -> Self {
-        let there = Mutex::new(bytes > 0 && held_in(&folder) == bytes);
+        let is_allocated = Mutex::new(bytes > 0 && held_in(&folder) == bytes);
         let ballast = Self {
-            folder,
+            directory: folder,
             bytes,
             low,
-            there,
+            is_allocated,
         };
 
         ballast.relieve();
@@ -74,43 +74,45 @@ impl Ballast {
         ballast
     }
 
-    fn there(&self) -> MutexGuard<'_, bool> {
-        self.there.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_allocated(&self) -> MutexGuard<'_, bool> {
+        self.is_allocated
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Recreates the file if it is missing and the free space is at least twice its size plus four times
     /// `low`.
     pub fn restore(&self) {
-        let mut there = self.there();
-        if *there || self.bytes == 0 {
+        let mut is_allocated = self.lock_allocated();
+        if *is_allocated || self.bytes == 0 {
             return;
         }
         if self
-            .free()
+            .free_bytes()
             .is_none_or(|free| free < 2 * self.bytes + 4 * self.low)
         {
             return;
         }
 
-        let made = File::create(self.folder.join(FILE)).and_then(|file| {
+        let made = File::create(self.directory.join(FILE)).and_then(|file| {
             // Ignore the error: `fill` checks whether the space was reserved.
             let _ = fallocate(&file, FallocateFlags::empty(), 0, self.bytes);
             fill(&file, self.bytes)
         });
-        *there = made.is_ok();
-        if !*there {
+        *is_allocated = made.is_ok();
+        if !*is_allocated {
             // A partly written file would keep occupying scarce space.
-            let _ = fs::remove_file(self.folder.join(FILE));
+            let _ = fs::remove_file(self.directory.join(FILE));
         }
     }
 
-    fn free(&self) -> Option<u64> {
-        volume::free_bytes(&self.folder).ok()
+    fn free_bytes(&self) -> Option<u64> {
+        volume::free_bytes(&self.directory).ok()
     }
 
     /// Releases the ballast if free space is below the threshold. Returns whether it was below.
     pub fn relieve(&self) -> bool {
-        let low = self.free().is_some_and(|free| free < self.low);
+        let low = self.free_bytes().is_some_and(|free| free < self.low);
         if low {
             self.drop_it();
         }
@@ -119,17 +121,17 @@ impl Ballast {
 
     /// Deletes the ballast file to free its space. Returns false if no file was deleted.
     pub fn drop_it(&self) -> bool {
-        let mut there = self.there();
-        if !std::mem::take(&mut *there) {
+        let mut is_allocated = self.lock_allocated();
+        if !std::mem::take(&mut *is_allocated) {
             return false;
         }
 
         tracing::warn!(
             name: "the_file_system_is_full_the_ballast_is_given_up_so_that_room_can_be_made",
-            folder = %self.folder.display(),
+            folder = %self.directory.display(),
             "the file system is full; deleting the ballast file so that space can be reclaimed"
         );
-        fs::remove_file(self.folder.join(FILE)).is_ok()
+        fs::remove_file(self.directory.join(FILE)).is_ok()
     }
 }
 
@@ -140,8 +142,8 @@ mod tests {
     #[test]
     fn ballast_occupies_space_where_preallocation_reserves_none() {
         const BYTES: u64 = (1 << 20) + 5;
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join(FILE);
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(FILE);
         // This is what `fallocate` leaves on ZFS.
         let sparse = || {
             File::create(&path)
@@ -149,18 +151,18 @@ mod tests {
                 .unwrap()
         };
         let file = sparse();
-        assert_eq!(held_in(folder.path()), 0);
+        assert_eq!(held_in(directory.path()), 0);
 
         fill(&file, BYTES).unwrap();
-        assert_eq!(held_in(folder.path()), BYTES);
+        assert_eq!(held_in(directory.path()), BYTES);
         let content = fs::read(&path).unwrap();
         let blocks: std::collections::BTreeSet<_> = content.chunks_exact(4096).collect();
         assert_eq!(blocks.len(), 256, "equal blocks could be compressed");
 
         sparse();
-        Ballast::new(folder.path().into(), BYTES, 0);
+        Ballast::new(directory.path().into(), BYTES, 0);
         assert_eq!(
-            held_in(folder.path()),
+            held_in(directory.path()),
             BYTES,
             "a sparse ballast is replaced"
         );
@@ -168,8 +170,8 @@ mod tests {
 
     #[test]
     fn existing_ballast_is_reused_and_released_when_space_is_low() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().to_path_buf();
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().to_path_buf();
         let ballast = Ballast::new(path.clone(), 1 << 20, 0);
         assert_eq!(held_in(&path), 1 << 20);
         drop(ballast);

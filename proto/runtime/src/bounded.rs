@@ -18,14 +18,14 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use crate::tls::{Stream, Tls, TlsFiles};
 
 /// Delay before retrying after a failed `accept`.
-const RETRY: Duration = Duration::from_millis(200);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// A TCP listener, with optional TLS, that limits the number and the lifetime of its connections.
 pub struct Bounded {
     listener: TcpListener,
     tls: Option<Tls>,
-    most: usize,
-    life: Duration,
+    max_connections: usize,
+    max_age: Duration,
     /// Open connections, oldest first.
     open: VecDeque<Weak<CancellationToken>>,
 }
@@ -57,18 +57,18 @@ impl Connected<IncomingStream<'_, Bounded>> for Caller {
 /// An accepted connection. Reads and writes fail with `TimedOut` once it expires or is evicted.
 pub struct Connection {
     stream: Stream,
-    over: Pin<Box<WaitForCancellationFutureOwned>>,
-    late: Pin<Box<tokio::time::Sleep>>,
+    evicted: Pin<Box<WaitForCancellationFutureOwned>>,
+    expired: Pin<Box<tokio::time::Sleep>>,
     /// Keeps the listener's weak reference alive for as long as the connection exists.
     _open: Arc<CancellationToken>,
 }
 
 impl Bounded {
-    /// Binds `address`, allowing at most `most` concurrent connections, each open for at most `life`.
+    /// Binds `address`, allowing at most `max_connections` concurrent connections, each open for at most `max_age`.
     pub async fn bind(
         address: SocketAddr,
         tls: Option<&TlsFiles>,
-        (most, life): (usize, Duration),
+        (max_connections, max_age): (usize, Duration),
     ) -> io::Result<Self> {
         let tls = tls
             .cloned()
@@ -78,15 +78,15 @@ impl Bounded {
         Ok(Self {
             listener: TcpListener::bind(address).await?,
             tls,
-            most,
-            life,
+            max_connections,
+            max_age,
             open: VecDeque::new(),
         })
     }
 
     fn admit(&mut self, stream: TcpStream, caller: &Caller) -> Connection {
         self.open.retain(|open| open.strong_count() > 0);
-        while self.open.len() >= self.most {
+        while self.open.len() >= self.max_connections {
             if let Some(oldest) = self.open.pop_front().and_then(|open| open.upgrade()) {
                 oldest.cancel();
             }
@@ -99,11 +99,11 @@ impl Bounded {
 
         let open = Arc::new(CancellationToken::new());
         self.open.push_back(Arc::downgrade(&open));
-        let over = Box::pin((*open).clone().cancelled_owned());
+        let evicted = Box::pin((*open).clone().cancelled_owned());
         Connection {
             stream,
-            over,
-            late: Box::pin(tokio::time::sleep(self.life)),
+            evicted,
+            expired: Box::pin(tokio::time::sleep(self.max_age)),
             _open: open,
         }
     }
@@ -130,7 +130,7 @@ impl axum::serve::Listener for Bounded {
                         %error,
                         "failed to accept a connection"
                     );
-                    tokio::time::sleep(RETRY).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
             }
         }
@@ -147,10 +147,10 @@ impl axum::serve::Listener for Bounded {
 impl Connection {
     /// Fails if the connection has expired or been evicted. Otherwise registers the task to be
     /// woken by either event.
-    fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        let over = self.over.as_mut().poll(context).is_ready()
-            || self.late.as_mut().poll(context).is_ready();
-        if over {
+    fn check_open(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        let is_closed = self.evicted.as_mut().poll(context).is_ready()
+            || self.expired.as_mut().poll(context).is_ready();
+        if is_closed {
             Err(io::ErrorKind::TimedOut.into())
         } else {
             Ok(())
@@ -164,7 +164,7 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.check(cx)?;
+        self.check_open(cx)?;
         Pin::new(&mut self.stream).poll_read(cx, buf)
     }
 }
@@ -175,7 +175,7 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.check(cx)?;
+        self.check_open(cx)?;
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
 
@@ -195,7 +195,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     #[tokio::test]
-    async fn the_oldest_connection_makes_room_and_an_idle_one_ends() {
+    async fn connections_are_evicted_and_expire() {
         let any = ([127, 0, 0, 1], 0).into();
         let mut bounded = Bounded::bind(any, None, (2, Duration::from_secs(60)))
             .await
@@ -225,7 +225,7 @@ mod tests {
         clients[2].write_u8(8).await.unwrap();
         assert_eq!(served[1].read_u8().await.unwrap(), 8);
 
-        bounded.life = Duration::ZERO;
+        bounded.max_age = Duration::ZERO;
         clients[3].write_u8(9).await.unwrap();
         assert_eq!(last.read_u8().await.unwrap(), 9);
         let _client = TcpStream::connect(address).await.unwrap();

@@ -23,7 +23,7 @@ const SOCKET: &str = "control";
 const MAX_CONCURRENT_COMMANDS: usize = 4;
 const MAX_COMMAND_BYTES: u64 = 4096;
 /// Time limit for a caller to send its command. Also the delay after a failed `accept`.
-const PATIENCE: Duration = Duration::from_secs(5);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of a command: text for the operator, or the reason it failed.
 pub type Answer = Result<String, String>;
@@ -46,15 +46,15 @@ pub enum ControlError {
 
 /// Opens the directory and returns a socket path through its descriptor in `/proc/self/fd`. A socket path is
 /// limited to 108 bytes, and the directory's own path may be longer.
-fn place(folder: &Path) -> io::Result<(File, PathBuf)> {
-    let folder = File::open(folder)?;
-    let path = format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd());
-    Ok((folder, path.into()))
+fn socket_path(directory: &Path) -> io::Result<(File, PathBuf)> {
+    let directory = File::open(directory)?;
+    let path = format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd());
+    Ok((directory, path.into()))
 }
 
 /// Sends a command to the process that has locked `folder`, and waits up to `limit` for the response.
 pub fn command(folder: &Path, line: &str, limit: Duration) -> Result<String, ControlError> {
-    let (_open, path) = place(folder)?;
+    let (_open, path) = socket_path(folder)?;
     let mut stream = UnixStream::connect(path).map_err(|error| match error.kind() {
         ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
             ControlError::NotRunning(folder.display().to_string())
@@ -80,7 +80,7 @@ pub struct Control(UnixListener);
 impl Control {
     /// Creates the control socket in `folder`, accessible only to its owner.
     pub fn bind(folder: &Path) -> io::Result<Self> {
-        let (_open, path) = place(folder)?;
+        let (_open, path) = socket_path(folder)?;
         // Remove the socket left by the previous process.
         match std::fs::remove_file(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
@@ -94,12 +94,12 @@ impl Control {
 
     /// Serves commands with `answer` until the returned future is dropped.
     pub async fn serve(self, answer: impl Fn(String) -> Answering + Send + Sync + 'static) {
-        let places = Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS));
+        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS));
         let answer = Arc::new(answer);
-        let mut answering = tokio::task::JoinSet::new();
+        let mut handlers = tokio::task::JoinSet::new();
 
         loop {
-            let Ok(place) = places.clone().acquire_owned().await else {
+            let Ok(permit) = permits.clone().acquire_owned().await else {
                 return;
             };
             let stream = match self.0.accept().await {
@@ -110,19 +110,20 @@ impl Control {
                         %error,
                         "failed to accept a connection on the control socket"
                     );
-                    tokio::time::sleep(PATIENCE).await;
+                    tokio::time::sleep(COMMAND_TIMEOUT).await;
                     continue;
                 }
             };
 
-            while answering.try_join_next().is_some() {}
+            while handlers.try_join_next().is_some() {}
             let answer = answer.clone();
-            answering.spawn_boxed(async move {
+            handlers.spawn_boxed(async move {
                 let (read, mut write) = stream.into_split();
                 let mut line = String::new();
                 let mut lines = BufReader::new(read.take(MAX_COMMAND_BYTES));
-                let heard = tokio::time::timeout(PATIENCE, lines.read_line(&mut line)).await;
-                if matches!(heard, Ok(Ok(read)) if read > 0) {
+                let received =
+                    tokio::time::timeout(COMMAND_TIMEOUT, lines.read_line(&mut line)).await;
+                if matches!(received, Ok(Ok(read)) if read > 0) {
                     let text = match answer(line.trim().to_string()).await {
                         Ok(text) => format!("ok {text}"),
                         Err(why) => format!("failed {why}"),
@@ -130,7 +131,7 @@ impl Control {
                     // A write error means that the caller has disconnected.
                     let _ = write.write_all(text.as_bytes()).await;
                 }
-                drop(place);
+                drop(permit);
             });
         }
     }
@@ -141,13 +142,13 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_command_reaches_the_process_of_a_folder_of_any_length() {
+    async fn commands_work_under_a_long_directory_path() {
         let root = tempfile::tempdir().unwrap();
-        let folder = root.path().join("long".repeat(50));
-        std::fs::create_dir(&folder).unwrap();
+        let directory = root.path().join("long".repeat(50));
+        std::fs::create_dir(&directory).unwrap();
         let ask = |line: &'static str| {
-            let folder = folder.clone();
-            tokio::task::spawn_blocking(move || command(&folder, line, PATIENCE))
+            let directory = directory.clone();
+            tokio::task::spawn_blocking(move || command(&directory, line, COMMAND_TIMEOUT))
         };
         assert!(matches!(
             ask("x").await.unwrap(),
@@ -155,7 +156,7 @@ mod tests {
         ));
 
         for _ in 0..2 {
-            let control = Control::bind(&folder).unwrap();
+            let control = Control::bind(&directory).unwrap();
             let serving = tokio::spawn(control.serve(|line| {
                 Box::pin(async move {
                     if line == "go" {

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_soft_limit_becomes_the_hard_one() {
+    fn soft_limit_is_raised_to_hard_limit() {
         let limit = raise_limit();
         let now = getrlimit(Resource::Nofile);
         assert_eq!(

@@ -100,47 +100,47 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_holder_is_refused_until_the_first_lets_go() {
-        let folder = tempfile::tempdir().unwrap();
-        let first = FolderLock::acquire(folder.path()).unwrap();
+    fn lock_is_exclusive_until_dropped() {
+        let directory = tempfile::tempdir().unwrap();
+        let first = FolderLock::acquire(directory.path()).unwrap();
         assert!(matches!(
-            FolderLock::acquire(folder.path()),
+            FolderLock::acquire(directory.path()),
             Err(FolderError::Locked(_))
         ));
 
-        let _copy_of_a_child = first.0.try_clone().unwrap();
+        let _inherited_descriptor = first.0.try_clone().unwrap();
         drop(first);
-        FolderLock::acquire(folder.path()).unwrap();
+        FolderLock::acquire(directory.path()).unwrap();
     }
 
     #[test]
-    fn a_small_file_is_replaced_whatever_an_earlier_try_left() {
+    fn durable_write_replaces_leftover_temporary() {
         use std::os::unix::fs::PermissionsExt;
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("note.new"), "half of somethi").unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("note.new"), "half of somethi").unwrap();
 
         for text in ["one", "two"] {
-            write_durably(folder.path(), "note", text.as_bytes(), 0o600).unwrap();
+            write_durably(directory.path(), "note", text.as_bytes(), 0o600).unwrap();
             assert_eq!(
-                std::fs::read_to_string(folder.path().join("note")).unwrap(),
+                std::fs::read_to_string(directory.path().join("note")).unwrap(),
                 text
             );
         }
 
-        let mode = std::fs::metadata(folder.path().join("note"))
+        let mode = std::fs::metadata(directory.path().join("note"))
             .unwrap()
             .permissions()
             .mode();
         assert_eq!(
-            (mode & 0o777, folder.path().join("note.new").exists()),
+            (mode & 0o777, directory.path().join("note.new").exists()),
             (0o600, false)
         );
     }
 
     #[test]
-    fn two_folders_change_places_or_stay_where_they_are() {
-        let folder = tempfile::tempdir().unwrap();
-        let [one, other] = ["one", "other"].map(|name| folder.path().join(name));
+    fn exchange_swaps_directories_or_changes_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        let [one, other] = ["one", "other"].map(|name| directory.path().join(name));
         std::fs::create_dir(&one).unwrap();
         std::fs::write(one.join("file"), b"x").unwrap();
         assert!(exchange(&one, &other).is_err());

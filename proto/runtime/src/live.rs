@@ -20,22 +20,22 @@ const MAX_VALUE_BYTES: usize = 1024;
 pub const BY_HAND: &str = " # by hand";
 
 /// Applies a section's new values and returns the values now in effect.
-type Take = Box<dyn Fn(Table) -> Result<Table, String> + Send>;
+type ApplyFn = Box<dyn Fn(Table) -> Result<Table, String> + Send>;
 
-struct Section {
+struct LiveSection {
     name: &'static str,
     /// Keys that can change without a restart.
     keys: &'static [&'static str],
     /// Values at process start.
-    first: Table,
+    at_startup: Table,
     /// Values in the configuration file when it was last loaded.
     file: Table,
     /// Values currently in effect.
-    counts: Table,
-    take: Take,
+    effective: Table,
+    apply: ApplyFn,
 }
 
-impl Section {
+impl LiveSection {
     /// Returns the live keys in the form `section.key`.
     fn full_keys(&self) -> impl Iterator<Item = String> {
         self.keys.iter().map(|key| format!("{}.{key}", self.name))
@@ -43,9 +43,9 @@ impl Section {
 
     /// Applies `values` on top of the current ones.
     fn set(&mut self, values: impl IntoIterator<Item = (String, Value)>) -> Result<(), String> {
-        let mut wanted = self.counts.clone();
+        let mut wanted = self.effective.clone();
         wanted.extend(values);
-        self.counts = (self.take)(wanted)?;
+        self.effective = (self.apply)(wanted)?;
         Ok(())
     }
 
@@ -54,47 +54,47 @@ impl Section {
     }
 
     /// Returns the live keys whose current value differs from the one in `other`.
-    fn unlike(&self, other: &Table) -> impl Iterator<Item = &'static str> {
+    fn keys_differing_from(&self, other: &Table) -> impl Iterator<Item = &'static str> {
         self.keys
             .iter()
             .copied()
-            .filter(|key| self.counts.get(*key) != other.get(*key))
+            .filter(|key| self.effective.get(*key) != other.get(*key))
     }
 }
 
-static SECTIONS: Mutex<Vec<Section>> = Mutex::new(Vec::new());
+static SECTIONS: Mutex<Vec<LiveSection>> = Mutex::new(Vec::new());
 
-fn sections() -> MutexGuard<'static, Vec<Section>> {
+fn sections() -> MutexGuard<'static, Vec<LiveSection>> {
     SECTIONS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Registers `keys` of section `name` as changeable at runtime. When one of them changes, `take` receives the
+/// Registers `keys` of section `name` as changeable at runtime. When one of them changes, `apply` receives the
 /// whole section and either applies it or returns the reason for rejecting it.
 pub fn offer<T: Serialize + DeserializeOwned>(
     name: &'static str,
     keys: &'static [&'static str],
     value: &T,
-    take: impl Fn(&T) -> Result<(), String> + Send + 'static,
+    apply: impl Fn(&T) -> Result<(), String> + Send + 'static,
 ) {
     let Ok(file) = Table::try_from(value) else {
         return;
     };
-    let take = move |table: Table| {
+    let apply = move |table: Table| {
         let value: T = crate::config::from_table(&table).map_err(|e| e.message().to_string())?;
-        take(&value)?;
+        apply(&value)?;
         Table::try_from(&value).map_err(|error| error.to_string())
     };
 
     let mut sections = sections();
     sections.retain(|known| known.name != name);
-    let first = file.clone();
-    sections.push(Section {
+    let at_startup = file.clone();
+    sections.push(LiveSection {
         name,
         keys,
-        first,
-        counts: file.clone(),
+        at_startup,
+        effective: file.clone(),
         file,
-        take: Box::new(take),
+        apply: Box::new(apply),
     });
 }
 
@@ -109,7 +109,7 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
 
     let mut sections = sections();
     let Some(section) = sections.iter_mut().find(|section| section.has(key)) else {
-        let known: Vec<String> = sections.iter().flat_map(Section::full_keys).collect();
+        let known: Vec<String> = sections.iter().flat_map(LiveSection::full_keys).collect();
         return Err(refused(format!("{key:?} cannot be changed while the process is running")).hint(
             format!(
                 "set it in the configuration file and restart the process; these settings can be changed at \
@@ -135,7 +135,7 @@ pub(crate) fn apply_reloaded_file(file: &Table) {
         };
         section.file = new.clone();
 
-        let changed: Vec<&str> = section.unlike(new).collect();
+        let changed: Vec<&str> = section.keys_differing_from(new).collect();
         if changed.is_empty() {
             continue;
         }
@@ -171,21 +171,21 @@ pub(crate) fn is_live(key: &str) -> bool {
 pub fn changed() -> u32 {
     sections()
         .iter()
-        .map(|section| section.unlike(&section.file).count() as u32)
+        .map(|section| section.keys_differing_from(&section.file).count() as u32)
         .sum()
 }
 
 /// Formats one line for each setting that differs from its value at startup or from the configuration file.
 pub(crate) fn changed_setting_lines() -> String {
-    let of = |section: &Section| -> String {
-        let by_hand: Vec<&str> = section.unlike(&section.file).collect();
+    let section_lines = |section: &LiveSection| -> String {
+        let overridden: Vec<&str> = section.keys_differing_from(&section.file).collect();
         let reloaded = section
-            .unlike(&section.first)
-            .filter(|key| !by_hand.contains(key));
+            .keys_differing_from(&section.at_startup)
+            .filter(|key| !overridden.contains(key));
 
         let value = |key: &str| {
             section
-                .counts
+                .effective
                 .get(key)
                 .map(Value::to_string)
                 .unwrap_or_default()
@@ -193,11 +193,11 @@ pub(crate) fn changed_setting_lines() -> String {
         let line = |key, origin| format!("{}.{key} = {}{origin}\n", section.name, value(key));
         let reloaded = reloaded.map(|key| line(key, " # changed since startup"));
         reloaded
-            .chain(by_hand.iter().map(|key| line(key, BY_HAND)))
+            .chain(overridden.iter().map(|key| line(key, BY_HAND)))
             .collect()
     };
 
-    sections().iter().map(of).collect()
+    sections().iter().map(section_lines).collect()
 }
 
 #[cfg(test)]
@@ -227,9 +227,9 @@ mod tests {
     }
 
     #[test]
-    fn an_operator_changes_a_setting_and_the_file_takes_it_back() {
-        let taken = Arc::new(Mutex::new(Sample::default()));
-        let seen = taken.clone();
+    fn reload_reverts_operator_override() {
+        let applied = Arc::new(Mutex::new(Sample::default()));
+        let seen = applied.clone();
         offer(
             "sample",
             &["depth", "name"],
@@ -247,7 +247,7 @@ mod tests {
         change("sample.depth", "7", "admin a").unwrap();
         change("sample.name", "b c", "admin a").unwrap();
         assert_eq!(
-            *taken.lock().unwrap(),
+            *applied.lock().unwrap(),
             Sample {
                 depth: 7,
                 name: "b c".into(),
@@ -270,7 +270,7 @@ mod tests {
                 .contains("sample.depth, sample.name")
         );
         assert_eq!(
-            taken.lock().unwrap().depth,
+            applied.lock().unwrap().depth,
             7,
             "what is refused changes nothing"
         );
@@ -285,7 +285,7 @@ mod tests {
             Value::Table(file),
         )]));
         assert_eq!(
-            *taken.lock().unwrap(),
+            *applied.lock().unwrap(),
             Sample {
                 name: "d".into(),
                 ..Sample::default()

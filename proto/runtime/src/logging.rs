@@ -18,10 +18,10 @@ pub use wmall_traces::TracesConfig;
 pub use format::LogFormat;
 use json::JsonLines;
 pub use json::LogLine;
-use repeats::Repeats;
+use repeats::LogRateLimiter;
 
 use crate::live;
-use crate::report::KeptLog;
+use crate::report::LogTailWriter;
 
 /// The `[log]` section.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -53,7 +53,7 @@ impl Default for LogConfig {
 }
 
 /// Environment variable that overrides the log filter in the configuration file.
-const VARIABLE: &str = "WMALL_LOG";
+const FILTER_ENV_VAR: &str = "WMALL_LOG";
 
 /// Handle for replacing the process's log filter at runtime.
 static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
@@ -70,7 +70,7 @@ pub fn init_node(config: &LogConfig, traces: &TracesConfig, role: &str, name: &s
 }
 
 fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &str) {
-    let filter = EnvFilter::try_from_env(VARIABLE)
+    let filter = EnvFilter::try_from_env(FILTER_ENV_VAR)
         .or_else(|_| EnvFilter::try_new(&config.filter))
         .unwrap_or_else(|_| EnvFilter::new("info"));
     let (filter, handle) = reload::Layer::new(filter);
@@ -80,10 +80,10 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
         node: name.to_string(),
     };
     let json = (config.format == LogFormat::Json).then_some(json);
-    let filter = filter.and(Repeats::new(json.clone()));
+    let filter = filter.and(LogRateLimiter::new(json.clone()));
 
     let lines = fmt::layer()
-        .with_writer(KeptLog::new())
+        .with_writer(LogTailWriter::new())
         .with_ansi(std::io::stderr().is_terminal());
     let lines = match json {
         None => lines.boxed(),
@@ -100,14 +100,14 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
         let _ = FILTER.set(handle);
 
         // The environment variable overrides the file, and an operator's runtime change overrides both.
-        let file = config.filter.clone();
-        let over = std::env::var(VARIABLE).ok();
+        let file_filter = config.filter.clone();
+        let env_filter = std::env::var(FILTER_ENV_VAR).ok();
         live::offer(
             "log",
             &["filter"],
             config,
-            move |new: &LogConfig| match &over {
-                Some(over) if new.filter == file => set_filter(over),
+            move |new: &LogConfig| match &env_filter {
+                Some(env_filter) if new.filter == file_filter => set_filter(env_filter),
                 _ => set_filter(&new.filter),
             },
         );

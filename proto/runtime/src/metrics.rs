@@ -12,7 +12,7 @@ use prometheus::{
 };
 use wmall_proto::Release;
 
-use crate::timed_disk::{self, SECONDS};
+use crate::timed_disk::{self, LATENCY_BUCKETS};
 
 /// A metric could not be registered, because its name is malformed or already in use.
 #[derive(Debug, thiserror::Error)]
@@ -41,7 +41,7 @@ impl Metrics {
             ),
             &["role", "version"],
         );
-        let build = metrics.add(name, build)?;
+        let build = metrics.register(name, build)?;
         build
             .with_label_values(&[role, env!("CARGO_PKG_VERSION")])
             .set(1);
@@ -61,8 +61,8 @@ impl Metrics {
         set(&levels.with_label_values(&["oldest"]), oldest_level.into());
         set(&levels.with_label_values(&["newest"]), newest_level.into());
 
-        metrics.add(timed_disk::NAME, timed_disk::times())?;
-        metrics.add(timed_disk::ERRORS, timed_disk::errors())?;
+        metrics.register(timed_disk::LATENCY_METRIC, timed_disk::times())?;
+        metrics.register(timed_disk::ERRORS_METRIC, timed_disk::errors())?;
 
         let process = ProcessCollector::for_self();
         let added = metrics.registry.register(Box::new(process));
@@ -78,7 +78,7 @@ impl Metrics {
         self.registry.gather()
     }
 
-    fn add<C: Collector + Clone + 'static>(
+    fn register<C: Collector + Clone + 'static>(
         &self,
         name: &str,
         made: prometheus::Result<C>,
@@ -96,12 +96,12 @@ impl Metrics {
 
     /// Registers a counter without labels.
     pub fn counter(&self, name: &str, help: &str) -> Result<IntCounter, MetricsError> {
-        self.add(name, IntCounter::new(name, help))
+        self.register(name, IntCounter::new(name, help))
     }
 
     /// Registers an integer gauge without labels.
     pub fn gauge(&self, name: &str, help: &str) -> Result<IntGauge, MetricsError> {
-        self.add(name, IntGauge::new(name, help))
+        self.register(name, IntGauge::new(name, help))
     }
 
     /// Registers integer gauges with one label, and initializes each of `values` to zero.
@@ -142,7 +142,7 @@ impl Metrics {
         label: &str,
         values: &[&str],
     ) -> Result<IntCounterVec, MetricsError> {
-        let counters = self.add(name, IntCounterVec::new(Opts::new(name, help), &[label]))?;
+        let counters = self.register(name, IntCounterVec::new(Opts::new(name, help), &[label]))?;
         for value in values {
             counters.with_label_values(&[value]);
         }
@@ -157,8 +157,8 @@ impl Metrics {
         label: &str,
         values: &[&str],
     ) -> Result<HistogramVec, MetricsError> {
-        let options = HistogramOpts::new(name, help).buckets(SECONDS.to_vec());
-        let times = self.add(name, HistogramVec::new(options, &[label]))?;
+        let options = HistogramOpts::new(name, help).buckets(LATENCY_BUCKETS.to_vec());
+        let times = self.register(name, HistogramVec::new(options, &[label]))?;
         for value in values {
             times.with_label_values(&[value]);
         }
@@ -173,7 +173,7 @@ impl Metrics {
         help: &str,
         labels: &[&str],
     ) -> Result<IntGaugeVec, MetricsError> {
-        self.add(name, IntGaugeVec::new(Opts::new(name, help), labels))
+        self.register(name, IntGaugeVec::new(Opts::new(name, help), labels))
     }
 
     /// Like [`Self::named`], for floating-point gauges such as ratios or seconds.
@@ -183,12 +183,12 @@ impl Metrics {
         help: &str,
         labels: &[&str],
     ) -> Result<GaugeVec, MetricsError> {
-        self.add(name, GaugeVec::new(Opts::new(name, help), labels))
+        self.register(name, GaugeVec::new(Opts::new(name, help), labels))
     }
 
     /// Registers a floating-point gauge, for a ratio or a number of seconds.
     pub fn ratio(&self, name: &str, help: &str) -> Result<Gauge, MetricsError> {
-        self.add(name, Gauge::new(name, help))
+        self.register(name, Gauge::new(name, help))
     }
 
     /// Registers constant ratios. Each entry of `values` is a label value and a ratio in parts per million.
@@ -213,7 +213,7 @@ impl Metrics {
             Opts::new(name, "Number of calls served, by kind and outcome."),
             &["call", "outcome"],
         );
-        let total = self.add(name, total)?;
+        let total = self.register(name, total)?;
 
         let seconds = self.times(
             "wmall_call_seconds",
@@ -240,8 +240,8 @@ pub fn set(gauge: &IntGauge, value: u64) {
 pub struct ServerMetrics {
     certificate: Gauge,
     buffers: IntGauge,
-    taken: IntGaugeVec,
-    bounds: IntGaugeVec,
+    queue_usage: IntGaugeVec,
+    queue_capacity: IntGaugeVec,
 }
 
 impl ServerMetrics {
@@ -255,12 +255,12 @@ impl ServerMetrics {
                 "Seconds until the process's certificate expires.",
             )?,
             buffers: metrics.gauge("wmall_udp_buffer_bytes", buffers)?,
-            taken: metrics.named(
+            queue_usage: metrics.named(
                 "wmall_queue",
                 "Current usage of each queue or budget that peers share.",
                 &["queue"],
             )?,
-            bounds: metrics.named(
+            queue_capacity: metrics.named(
                 "wmall_queue_bound",
                 "Capacity of each queue or budget that peers share.",
                 &["queue"],
@@ -280,8 +280,8 @@ impl ServerMetrics {
             .set(certificate.map_or(f64::INFINITY, |left| left.as_secs_f64()));
         set(&self.buffers, buffer_bytes);
         for (name, taken, bound) in queues {
-            set(&self.taken.with_label_values(&[name]), taken);
-            set(&self.bounds.with_label_values(&[name]), bound);
+            set(&self.queue_usage.with_label_values(&[name]), taken);
+            set(&self.queue_capacity.with_label_values(&[name]), bound);
         }
     }
 }

@@ -4,7 +4,7 @@
 //! The liveness probe succeeds whenever the process can respond, and never depends on a peer: a supervisor
 //! that restarts nodes because *others* are down turns a hiccup into an outage.
 //!
-//! At most `CONNECTIONS` connections are open, each for at most `MAX_CONNECTION_AGE`. At the limit, a new connection evicts
+//! At most `MAX_CONNECTIONS` connections are open, each for at most `MAX_CONNECTION_AGE`. At the limit, a new connection evicts
 //! the oldest.
 
 use std::net::SocketAddr;
@@ -26,7 +26,7 @@ use crate::shutdown::Shutdown;
 use crate::tls::{Tls, TlsFiles};
 
 /// Maximum number of concurrent connections.
-const CONNECTIONS: usize = 64;
+const MAX_CONNECTIONS: usize = 64;
 /// Maximum lifetime of a connection, idle or not.
 const MAX_CONNECTION_AGE: Duration = Duration::from_secs(10);
 
@@ -139,7 +139,7 @@ impl Telemetry {
 
     /// Refreshes all metrics and returns them in the Prometheus text format.
     pub fn metrics_text(&self) -> Result<String, prometheus::Error> {
-        let _one = self
+        let _guard = self
             .gathering
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
@@ -177,7 +177,7 @@ async fn serve(
     let listener = Bounded::bind(
         config.listen,
         config.tls.as_ref(),
-        (CONNECTIONS, MAX_CONNECTION_AGE),
+        (MAX_CONNECTIONS, MAX_CONNECTION_AGE),
     )
     .await?;
     // Fail at startup if the token file is missing, since every later request would be rejected.
@@ -199,7 +199,10 @@ fn spawn_server(
         .route("/healthz", get(healthz))
         .route("/metrics", get(metrics_text))
         .route("/version", get(version))
-        .layer(middleware::from_fn_with_state(Arc::new(token), admit))
+        .layer(middleware::from_fn_with_state(
+            Arc::new(token),
+            require_token,
+        ))
         // These probes need no token: supervisors call them, and they reveal nothing sensitive.
         .route("/livez", get(|| async { "live\n" }))
         .route("/readyz", get(readyz))
@@ -217,27 +220,27 @@ fn spawn_server(
 }
 
 /// Rejects requests that lack the configured token. All requests pass if no token is configured.
-async fn admit(
+async fn require_token(
     State(token): State<Arc<Option<PathBuf>>>,
     request: Request,
     next: Next,
 ) -> Response {
     if let Some(path) = &*token {
-        let shown = request
+        let presented = request
             .headers()
             .get(header::AUTHORIZATION)
             .and_then(|value| value.to_str().ok());
-        let shown = shown
+        let presented = presented
             .and_then(|value| value.strip_prefix("Bearer "))
             .map(str::trim);
 
-        let known = crate::text::decode(&tokio::fs::read(path).await.unwrap_or_default())
+        let expected = crate::text::decode(&tokio::fs::read(path).await.unwrap_or_default())
             .unwrap_or_default();
-        let known = known.lines().next().unwrap_or_default().trim();
+        let expected = expected.lines().next().unwrap_or_default().trim();
 
         // Compare hashes, so that timing does not reveal how much of a token is correct.
         let hash = |text: &str| xxhash_rust::xxh3::xxh3_128(text.as_bytes());
-        if known.is_empty() || shown.map(hash) != Some(hash(known)) {
+        if expected.is_empty() || presented.map(hash) != Some(hash(expected)) {
             return (
                 StatusCode::UNAUTHORIZED,
                 "a token is required: send the header `authorization: Bearer TOKEN`\n",

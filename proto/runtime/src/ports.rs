@@ -14,11 +14,11 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 /// First port and size of the allocatable range. Linux's ephemeral ports start at 32,768.
-const FIRST: u16 = 10_000;
-const COUNT: u16 = 20_480;
+const FIRST_PORT: u16 = 10_000;
+const PORT_COUNT: u16 = 20_480;
 /// Number of ports in one block.
 const PORTS_PER_BLOCK: u16 = 64;
-const PORT_BLOCKS: u16 = COUNT / PORTS_PER_BLOCK;
+const PORT_BLOCKS: u16 = PORT_COUNT / PORTS_PER_BLOCK;
 /// Cooldown before a block is reused, unless no other block is available.
 const BLOCK_COOLDOWN: Duration = Duration::from_secs(600);
 
@@ -32,16 +32,16 @@ struct PortBlock {
 }
 
 /// Blocks reserved by this process. Ports are allocated from the last one.
-static KEPT: Mutex<Vec<PortBlock>> = Mutex::new(Vec::new());
+static RESERVED_BLOCKS: Mutex<Vec<PortBlock>> = Mutex::new(Vec::new());
 
 impl PortBlock {
-    /// Reserves block `number`. Returns `None` if another process holds the block. Unless `rest` is
-    /// zero, also returns `None` if the block was reserved less than `rest` ago or one of its ports
+    /// Reserves block `number`. Returns `None` if another process holds the block. Unless `cooldown` is
+    /// zero, also returns `None` if the block was reserved less than `cooldown` ago or one of its ports
     /// is in use.
-    fn keep(number: u16, rest: Duration) -> Option<Self> {
+    fn reserve(number: u16, cooldown: Duration) -> Option<Self> {
         let path = std::env::temp_dir().join(format!("wmall-ports-{number}"));
         let used = std::fs::metadata(&path).and_then(|meta| meta.modified());
-        if used.is_ok_and(|used| used.elapsed().is_ok_and(|since| since < rest)) {
+        if used.is_ok_and(|used| used.elapsed().is_ok_and(|since| since < cooldown)) {
             return None;
         }
 
@@ -60,9 +60,9 @@ impl PortBlock {
             return None;
         }
 
-        let next = FIRST + number * PORTS_PER_BLOCK;
+        let next = FIRST_PORT + number * PORTS_PER_BLOCK;
         let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-        if !rest.is_zero() && !(next..next + PORTS_PER_BLOCK).all(is_free) {
+        if !cooldown.is_zero() && !(next..next + PORTS_PER_BLOCK).all(is_free) {
             return None;
         }
 
@@ -79,13 +79,16 @@ impl PortBlock {
     }
 
     /// Reserves a block that this process does not hold yet.
-    fn find(kept: &[Self]) -> io::Result<Self> {
+    fn find(reserved: &[Self]) -> io::Result<Self> {
         // Use a large stride, to make an early collision with nodes left by an exited program unlikely.
         let first = (std::process::id() % u32::from(PORT_BLOCKS)) as u16;
         let all = (0..PORT_BLOCKS).map(|n| (first + n * 101) % PORT_BLOCKS);
-        let all = all.filter(|number| kept.iter().all(|place| place.number != *number));
+        let all = all.filter(|number| reserved.iter().all(|block| block.number != *number));
 
-        let any = |rest| all.clone().find_map(|number| Self::keep(number, rest));
+        let any = |cooldown| {
+            all.clone()
+                .find_map(|number| Self::reserve(number, cooldown))
+        };
         any(BLOCK_COOLDOWN)
             .or_else(|| any(Duration::ZERO))
             .ok_or_else(|| io::ErrorKind::AddrInUse.into())
@@ -93,16 +96,18 @@ impl PortBlock {
 }
 
 /// Returns the next candidate port.
-fn next() -> io::Result<u16> {
-    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-    if kept.last().is_none_or(|place| place.next == place.end) {
-        let place = PortBlock::find(&kept)?;
-        kept.push(place);
+fn next_port() -> io::Result<u16> {
+    let mut reserved = RESERVED_BLOCKS
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner);
+    if reserved.last().is_none_or(|block| block.next == block.end) {
+        let block = PortBlock::find(&reserved)?;
+        reserved.push(block);
     }
 
-    let place = kept.last_mut().ok_or(io::ErrorKind::AddrInUse)?;
-    place.next += 1;
-    Ok(place.next - 1)
+    let block = reserved.last_mut().ok_or(io::ErrorKind::AddrInUse)?;
+    block.next += 1;
+    Ok(block.next - 1)
 }
 
 /// Allocates unique socket addresses. Their ports stay bound until this value is dropped.
@@ -126,7 +131,7 @@ impl Ports {
     /// `AddrInUse` if no port is free, or the operating system's error if the IP address is not local.
     pub fn take(&mut self) -> io::Result<SocketAddr> {
         loop {
-            let at = SocketAddr::new(self.ip, next()?);
+            let at = SocketAddr::new(self.ip, next_port()?);
             match UdpSocket::bind(at).and_then(|udp| Ok((udp, TcpListener::bind(at)?))) {
                 Ok(bound) => {
                     self.held.push(bound);
@@ -161,7 +166,7 @@ mod tests {
         }
         assert_eq!(
             all.iter()
-                .map(|place| place.next)
+                .map(|block| block.next)
                 .collect::<BTreeSet<u16>>()
                 .len(),
             4
@@ -169,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_given_once() {
+    fn allocated_addresses_are_unique() {
         let count = usize::from(PORTS_PER_BLOCK) + 1;
         let all: BTreeSet<SocketAddr> = (0..count).map(|_| free().unwrap()).collect();
         assert_eq!(all.len(), count);

@@ -19,7 +19,7 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
     let mut hangups = signal(SignalKind::hangup())?;
     wmall_tasks::spawn(async move {
         let table = |config: &T| Table::try_from(config).unwrap_or_default();
-        let mut taken = flat(&table(&running));
+        let mut previous = flat(&table(&running));
         while hangups.recv().await.is_some() {
             let new = match load() {
                 Ok(new) => table(&new),
@@ -39,7 +39,7 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
             // A live setting keeps its value if its section is deleted.
             let is_applied =
                 |key: &String| live::is_live(key) && new.iter().any(|(known, _)| known == key);
-            for key in changes(&taken, &new)
+            for key in changes(&previous, &new)
                 .into_iter()
                 .filter(|key| !is_applied(key))
             {
@@ -50,18 +50,18 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
                 );
             }
 
-            taken = new;
+            previous = new;
         }
     });
     Ok(())
 }
 
 /// Settings as pairs of dotted key and value.
-type Flat = Vec<(String, String)>;
+type FlatSettings = Vec<(String, String)>;
 
 /// Returns the keys that were changed, added or removed.
-fn changes(old: &Flat, new: &Flat) -> Vec<String> {
-    let only = |one: &Flat, other: &Flat| -> Vec<String> {
+fn changes(old: &FlatSettings, new: &FlatSettings) -> Vec<String> {
+    let only = |one: &FlatSettings, other: &FlatSettings| -> Vec<String> {
         one.iter()
             .filter(|pair| !other.contains(pair))
             .map(|(key, _)| key.clone())
@@ -84,8 +84,8 @@ mod tests {
                 .map(|(k, v)| (k.to_string(), v.to_string()))
                 .collect()
         };
-        let old: Flat = flat(&[("a", "1"), ("b", "2"), ("c", "3")]);
-        let new: Flat = flat(&[("a", "1"), ("b", "4"), ("d", "5")]);
+        let old: FlatSettings = flat(&[("a", "1"), ("b", "2"), ("c", "3")]);
+        let new: FlatSettings = flat(&[("a", "1"), ("b", "4"), ("d", "5")]);
         assert_eq!(changes(&old, &new), ["b", "c", "d"]);
     }
 }

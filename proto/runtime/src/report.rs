@@ -21,7 +21,7 @@ const MAX_LOG_BYTES: usize = 256 << 10;
 
 static SETTINGS: OnceLock<String> = OnceLock::new();
 /// The most recent log lines, oldest first, and their total size in bytes.
-static LOG: Mutex<(VecDeque<String>, usize)> = Mutex::new((VecDeque::new(), 0));
+static LOG_TAIL: Mutex<(VecDeque<String>, usize)> = Mutex::new((VecDeque::new(), 0));
 
 /// Records the settings that this process started with, for later reports.
 pub fn keep_settings(settings: &[Setting]) {
@@ -33,7 +33,8 @@ pub fn keep_settings(settings: &[Setting]) {
 
 /// Returns the tail of the log.
 fn log() -> String {
-    LOG.lock()
+    LOG_TAIL
+        .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .0
         .iter()
@@ -88,9 +89,9 @@ fn threads() -> String {
 
 /// A log writer that writes to stderr and keeps the most recent lines in memory.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct KeptLog(Level);
+pub(crate) struct LogTailWriter(Level);
 
-impl KeptLog {
+impl LogTailWriter {
     /// Creates a writer for lines without a level, which are treated as `INFO`.
     pub(crate) const fn new() -> Self {
         Self(Level::INFO)
@@ -117,18 +118,18 @@ static TO_JOURNAL: LazyLock<bool> = LazyLock::new(|| {
     stderr.is_ok_and(|file| stream == format!("{}:{}", file.dev(), file.ino()))
 });
 
-impl Write for KeptLog {
+impl Write for LogTailWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut kept = LOG.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.0
+        let mut tail = LOG_TAIL.lock().unwrap_or_else(PoisonError::into_inner);
+        tail.0
             .push_back(String::from_utf8_lossy(bytes).into_owned());
-        kept.1 += bytes.len();
-        while kept.1 > MAX_LOG_BYTES
-            && let Some(oldest) = kept.0.pop_front()
+        tail.1 += bytes.len();
+        while tail.1 > MAX_LOG_BYTES
+            && let Some(oldest) = tail.0.pop_front()
         {
-            kept.1 = kept.1.saturating_sub(oldest.len());
+            tail.1 = tail.1.saturating_sub(oldest.len());
         }
-        drop(kept);
+        drop(tail);
 
         let mut stderr = io::stderr().lock();
         if *TO_JOURNAL {
@@ -142,7 +143,7 @@ impl Write for KeptLog {
     }
 }
 
-impl MakeWriter<'_> for KeptLog {
+impl MakeWriter<'_> for LogTailWriter {
     type Writer = Self;
 
     fn make_writer(&self) -> Self {
@@ -176,10 +177,10 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_log_is_kept_within_its_bound() {
+    fn log_tail_is_bounded() {
         let line = "x".repeat(MAX_LOG_BYTES / 4) + "\n";
         for number in 0..9 {
-            KeptLog::new()
+            LogTailWriter::new()
                 .write_all(format!("{number}{line}").as_bytes())
                 .unwrap();
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use sd_notify::NotifyState;
 
 /// Minimum interval between watchdog notifications. The watchdog timeout is one minute (`deploy/systemd`).
-const PACE: Duration = Duration::from_secs(1);
+const WATCHDOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum delay before a service reports that it has started.
 ///
@@ -15,9 +15,9 @@ const PACE: Duration = Duration::from_secs(1);
 /// the next node. The wait is limited because the peers that it needs may be started after it.
 pub const STARTS_WITHIN: Duration = Duration::from_secs(30);
 
-static FED: Mutex<Option<Instant>> = Mutex::new(None);
+static LAST_WATCHDOG_AT: Mutex<Option<Instant>> = Mutex::new(None);
 
-fn say(state: NotifyState<'_>) {
+fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "failed to notify systemd");
     }
@@ -25,23 +25,23 @@ fn say(state: NotifyState<'_>) {
 
 /// Notifies systemd that the process is ready.
 pub fn ready() {
-    say(NotifyState::Ready);
+    notify(NotifyState::Ready);
 }
 
 /// Notifies systemd that the process is shutting down.
 pub fn stopping() {
-    say(NotifyState::Stopping);
+    notify(NotifyState::Stopping);
 }
 
 /// Resets the systemd watchdog. A role's main loop calls this on each iteration, so that a hung process is
 /// restarted.
 pub fn alive() {
     // Poisoning is harmless: a panic cannot leave the timestamp inconsistent.
-    let mut fed = FED
+    let mut last_sent = LAST_WATCHDOG_AT
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
-    if fed.is_none_or(|at| at.elapsed() >= PACE) {
-        *fed = Some(Instant::now());
-        say(NotifyState::Watchdog);
+    if last_sent.is_none_or(|at| at.elapsed() >= WATCHDOG_INTERVAL) {
+        *last_sent = Some(Instant::now());
+        notify(NotifyState::Watchdog);
     }
 }

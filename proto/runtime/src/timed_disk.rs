@@ -14,32 +14,38 @@ use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterV
 use wmall_journal::{Disk, DiskFile};
 
 /// Bucket bounds of latency histograms, in seconds: 100 µs to 10 s.
-pub(crate) const SECONDS: &[f64] = &[
+pub(crate) const LATENCY_BUCKETS: &[f64] = &[
     1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 1e-2, 2.5e-2, 5e-2, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
 ];
 
 /// Metric name of the latency histograms.
-pub(crate) const NAME: &str = "wmall_disk_seconds";
+pub(crate) const LATENCY_METRIC: &str = "wmall_disk_seconds";
 
-static TIMES: LazyLock<prometheus::Result<HistogramVec>> = LazyLock::new(|| {
-    let options = HistogramOpts::new(NAME, "Latency of journal reads, writes and syncs, by disk.");
-    HistogramVec::new(options.buckets(SECONDS.to_vec()), &["disk", "operation"])
+static LATENCY_HISTOGRAMS: LazyLock<prometheus::Result<HistogramVec>> = LazyLock::new(|| {
+    let options = HistogramOpts::new(
+        LATENCY_METRIC,
+        "Latency of journal reads, writes and syncs, by disk.",
+    );
+    HistogramVec::new(
+        options.buckets(LATENCY_BUCKETS.to_vec()),
+        &["disk", "operation"],
+    )
 });
 
 /// Returns the latency histograms, for registration.
 pub(crate) fn times() -> prometheus::Result<HistogramVec> {
-    TIMES
+    LATENCY_HISTOGRAMS
         .as_ref()
         .map(Clone::clone)
         .map_err(|error| prometheus::Error::Msg(error.to_string()))
 }
 
 /// Metric name of the error counters.
-pub(crate) const ERRORS: &str = "wmall_disk_errors_total";
+pub(crate) const ERRORS_METRIC: &str = "wmall_disk_errors_total";
 
-static FAILED: LazyLock<prometheus::Result<IntCounterVec>> = LazyLock::new(|| {
+static ERROR_COUNTERS: LazyLock<prometheus::Result<IntCounterVec>> = LazyLock::new(|| {
     let options = Opts::new(
-        ERRORS,
+        ERRORS_METRIC,
         "Number of failed journal reads, writes and syncs, by disk.",
     );
     IntCounterVec::new(options, &["disk", "operation"])
@@ -47,7 +53,7 @@ static FAILED: LazyLock<prometheus::Result<IntCounterVec>> = LazyLock::new(|| {
 
 /// Returns the error counters, for registration.
 pub(crate) fn errors() -> prometheus::Result<IntCounterVec> {
-    FAILED
+    ERROR_COUNTERS
         .as_ref()
         .map(Clone::clone)
         .map_err(|error| prometheus::Error::Msg(error.to_string()))
@@ -55,20 +61,23 @@ pub(crate) fn errors() -> prometheus::Result<IntCounterVec> {
 
 /// Metrics for one kind of operation on one disk.
 #[derive(Clone)]
-struct Operation {
+struct OperationMetrics {
     times: Histogram,
     errors: IntCounter,
 }
 
 /// Metrics for all operations on one disk.
 #[derive(Clone)]
-struct Times {
-    read: Operation,
-    write: Operation,
-    sync: Operation,
+struct DiskMetrics {
+    read: OperationMetrics,
+    write: OperationMetrics,
+    sync: OperationMetrics,
 }
 
-fn timed<T>(operation: Option<&Operation>, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+fn timed<T>(
+    operation: Option<&OperationMetrics>,
+    work: impl FnOnce() -> io::Result<T>,
+) -> io::Result<T> {
     let started = Instant::now();
     let done = work();
     if let Some(operation) = operation {
@@ -81,23 +90,26 @@ fn timed<T>(operation: Option<&Operation>, work: impl FnOnce() -> io::Result<T>)
 /// A disk wrapper that records the latency and errors of reads, writes and syncs.
 pub struct TimedDisk {
     disk: Arc<dyn Disk>,
-    times: Option<Times>,
+    times: Option<DiskMetrics>,
 }
 
 impl TimedDisk {
     /// Wraps `disk`, using `name` as the `disk` label of its metrics.
     pub fn new(disk: impl Disk, name: &str) -> Self {
         // A failure to create the metrics is reported when they are registered.
-        let made = TIMES.as_ref().ok().zip(FAILED.as_ref().ok());
+        let made = LATENCY_HISTOGRAMS
+            .as_ref()
+            .ok()
+            .zip(ERROR_COUNTERS.as_ref().ok());
         let times = made.map(|(times, errors)| {
             let of = |operation| {
                 let labels = [name, operation];
-                Operation {
+                OperationMetrics {
                     times: times.with_label_values(&labels),
                     errors: errors.with_label_values(&labels),
                 }
             };
-            Times {
+            DiskMetrics {
                 read: of("read"),
                 write: of("write"),
                 sync: of("sync"),
@@ -110,7 +122,7 @@ impl TimedDisk {
         }
     }
 
-    fn file(&self, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
+    fn wrap_file(&self, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
         Arc::new(TimedFile {
             file,
             times: self.times.clone(),
@@ -120,11 +132,13 @@ impl TimedDisk {
 
 impl Disk for TimedDisk {
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
-        self.disk.create(name, size).map(|file| self.file(file))
+        self.disk
+            .create(name, size)
+            .map(|file| self.wrap_file(file))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        self.disk.open(name).map(|file| self.file(file))
+        self.disk.open(name).map(|file| self.wrap_file(file))
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
@@ -146,7 +160,7 @@ impl Disk for TimedDisk {
 
 struct TimedFile {
     file: Arc<dyn DiskFile>,
-    times: Option<Times>,
+    times: Option<DiskMetrics>,
 }
 
 impl DiskFile for TimedFile {
@@ -218,8 +232,8 @@ mod tests {
 
     #[test]
     fn each_operation_of_a_disk_is_counted_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = TimedDisk::new(RealDisk::open(folder.path()).unwrap(), "timed");
+        let directory = tempfile::tempdir().unwrap();
+        let disk = TimedDisk::new(RealDisk::open(directory.path()).unwrap(), "timed");
         let file = disk.create("log", 4096).unwrap();
 
         file.write_at(&[Bytes::from_static(b"one"), Bytes::from_static(b"two")], 8)

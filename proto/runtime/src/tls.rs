@@ -40,15 +40,16 @@ impl TlsFiles {
 
     /// Loads the files, and returns a TLS acceptor with its certificate. The error is a message for the operator.
     fn acceptor(&self) -> Result<(TlsAcceptor, Vec<u8>), String> {
-        let at = |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
-        let pem = |path: &Path| crate::text::read_trimmed(path).map_err(|e| at(path, &e));
+        let path_error =
+            |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
+        let pem = |path: &Path| crate::text::read_trimmed(path).map_err(|e| path_error(path, &e));
 
         let certificates: Result<Vec<_>, _> =
             CertificateDer::pem_slice_iter(pem(&self.certificate)?.as_bytes()).collect();
-        let certificates =
-            certificates.map_err(|_| at(&self.certificate, &"no certificate in PEM format"))?;
+        let certificates = certificates
+            .map_err(|_| path_error(&self.certificate, &"no certificate in PEM format"))?;
         let key = PrivateKeyDer::from_pem_slice(pem(&self.key)?.as_bytes());
-        let key = key.map_err(|_| at(&self.key, &"no private key in PEM format"))?;
+        let key = key.map_err(|_| path_error(&self.key, &"no private key in PEM format"))?;
 
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let server = rustls::ServerConfig::builder_with_provider(provider.clone());
@@ -60,14 +61,14 @@ impl TlsFiles {
             Some(authority) => {
                 let mut roots = rustls::RootCertStore::empty();
                 let known = CertificateDer::from_pem_slice(pem(authority)?.as_bytes())
-                    .map_err(|e| at(authority, &e))?;
-                roots.add(known).map_err(|e| at(authority, &e))?;
+                    .map_err(|e| path_error(authority, &e))?;
+                roots.add(known).map_err(|e| path_error(authority, &e))?;
                 let verifier =
                     WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
                 let verifier = verifier
                     .allow_unauthenticated()
                     .build()
-                    .map_err(|e| at(authority, &e))?;
+                    .map_err(|e| path_error(authority, &e))?;
                 server.with_client_cert_verifier(verifier)
             }
         };
@@ -77,7 +78,7 @@ impl TlsFiles {
             .map(|own| own.to_vec())
             .unwrap_or_default();
         let server = server.with_single_cert(certificates, key);
-        let mut server = server.map_err(|e| at(&self.certificate, &e))?;
+        let mut server = server.map_err(|e| path_error(&self.certificate, &e))?;
         if self.callers.is_some() {
             // Disable session resumption, which would accept a client certificate without verifying it again.
             server.session_storage = Arc::new(NoServerSessionStorage {});
@@ -92,7 +93,7 @@ impl TlsFiles {
 pub struct Tls {
     files: TlsFiles,
     /// Modification times of the certificate and key files at the last attempt to load them.
-    read_at: [Option<SystemTime>; 2],
+    modified_at: [Option<SystemTime>; 2],
     acceptor: TlsAcceptor,
     certificate: Vec<u8>,
     has_invalid_files: bool,
@@ -101,11 +102,11 @@ pub struct Tls {
 impl Tls {
     /// Loads the certificate and key. The error is a message for the operator.
     pub fn new(files: TlsFiles) -> Result<Self, String> {
-        let read_at = modified(&files);
+        let modified_at = modified(&files);
         let (acceptor, certificate) = files.acceptor()?;
         Ok(Self {
             files,
-            read_at,
+            modified_at,
             acceptor,
             certificate,
             has_invalid_files: false,
@@ -116,8 +117,8 @@ impl Tls {
     /// files are invalid, the previous certificate stays in use.
     pub fn acceptor(&mut self) -> &TlsAcceptor {
         let now = modified(&self.files);
-        if now != self.read_at {
-            self.read_at = now;
+        if now != self.modified_at {
+            self.modified_at = now;
             let loaded = self.files.acceptor();
             self.has_invalid_files = loaded.is_err();
             match loaded {
@@ -147,9 +148,13 @@ impl Tls {
     }
 
     /// Starts the handshake. The connection's first read drives it, so a slow client does not block other
-    /// connections. When it completes, `shown` is set to the client certificate, if any.
-    pub(crate) fn accept(&mut self, stream: TcpStream, shown: Arc<OnceLock<Vec<u8>>>) -> Stream {
-        Stream::Handshake(Box::new(self.acceptor().accept(stream)), shown)
+    /// connections. When it completes, `client_certificate` is set to the client certificate, if any.
+    pub(crate) fn accept(
+        &mut self,
+        stream: TcpStream,
+        client_certificate: Arc<OnceLock<Vec<u8>>>,
+    ) -> Stream {
+        Stream::Handshake(Box::new(self.acceptor().accept(stream)), client_certificate)
     }
 }
 
@@ -172,17 +177,17 @@ pub(crate) enum Stream {
 }
 
 /// A stream that is ready for reading and writing.
-trait Open: AsyncRead + AsyncWrite + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Unpin> Open for T {}
+trait ReadyStream: AsyncRead + AsyncWrite + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Unpin> ReadyStream for T {}
 
 impl Stream {
     /// Completes a pending TLS handshake, and returns the stream once it is usable.
-    fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Open>>> {
-        if let Self::Handshake(accept, shown) = self {
+    fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn ReadyStream>>> {
+        if let Self::Handshake(accept, client_certificate) = self {
             let stream = ready!(Pin::new(&mut **accept).poll(cx))?;
             if let Some([certificate, ..]) = stream.get_ref().1.peer_certificates() {
                 // Cannot fail: the handshake completes only once.
-                let _ = shown.set(certificate.to_vec());
+                let _ = client_certificate.set(certificate.to_vec());
             }
             *self = Self::Tls(Box::new(stream));
         }

@@ -7,18 +7,18 @@ pub(super) fn is_responding(node: &NodeStatus) -> bool {
     node.state == NodeState::Up && node.silent_ms.is_some()
 }
 
-/// Returns `what` followed by the disks for which `of` returns a detail, or `None` if there are none.
-pub(super) fn disks(
+/// Returns `what` followed by the disks for which `detail` returns a detail, or `None` if there are none.
+pub(super) fn describe_disks(
     status: &ClusterStatus,
     what: &str,
-    of: impl Fn(&NodeStatus, &DiskStatus) -> Option<String>,
+    detail: impl Fn(&NodeStatus, &DiskStatus) -> Option<String>,
 ) -> Option<String> {
     let all = status
         .nodes
         .iter()
         .flat_map(|n| n.disks.iter().map(move |d| (n, d)));
     let named: Vec<String> = all
-        .filter_map(|(n, d)| Some(format!("{}/{}{}", n.name, d.name, of(n, d)?)))
+        .filter_map(|(n, d)| Some(format!("{}/{}{}", n.name, d.name, detail(n, d)?)))
         .collect();
     (!named.is_empty()).then(|| format!("{what}: {}", named.join(", ")))
 }
@@ -26,12 +26,12 @@ pub(super) fn disks(
 /// Lists the disks that are slow in absolute terms, or compared with at least two other disks. Disks that
 /// have not been busy for ten minutes are left out of the comparison.
 pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
-    let heard = status
+    let responding = status
         .nodes
         .iter()
         .filter(|node| is_responding(node))
         .flat_map(|node| &node.disks);
-    let mut delays: Vec<u64> = heard
+    let mut delays: Vec<u64> = responding
         .map(|disk| disk.delay_ms)
         .filter(|delay| *delay > 0)
         .collect();
@@ -41,16 +41,18 @@ pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
         .get(delays.len().saturating_sub(1) / 2)
         .copied()
         .unwrap_or_default();
-    let others = median
+    let relative_limit_ms = median
         .saturating_mul(SLOW_DISK_TIMES)
         .max(SLOW_DISK_FLOOR_MS);
 
-    disks(status, "slow disks", |node, disk| {
+    describe_disks(status, "slow disks", |node, disk| {
         let ms = disk.delay_ms;
         match ms {
             _ if !is_responding(node) => None,
             SLOW_DISK_MS.. => Some(format!(" ({ms} ms)")),
-            _ if delays.len() > 2 && ms > others => Some(format!(" ({ms} ms, median {median} ms)")),
+            _ if delays.len() > 2 && ms > relative_limit_ms => {
+                Some(format!(" ({ms} ms, median {median} ms)"))
+            }
             _ => None,
         }
     })

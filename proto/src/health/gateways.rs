@@ -134,7 +134,7 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
         advice: "resolve the other findings first, then read the gateway's log; if it is overloaded, raise \
                  `memory` or add a gateway",
         broken: |gateway| {
-            let failed = gateway.current()?.failed;
+            let failed = gateway.current_report()?.failed;
             (failed > 0).then(|| format!("failed {failed} request(s) in the last minute"))
         },
     },
@@ -143,7 +143,7 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
         promise: "The cluster and HTTPS certificates of every gateway have a quarter of their validity period left",
         advice: "read the gateway's log for renewal errors; for HTTPS, replace the files under `[tls]`",
         broken: |gateway| {
-            let report = gateway.current()?;
+            let report = gateway.current_report()?;
             if report.https == Some(Validity::default()) {
                 return Some("cannot load its new HTTPS certificate, and would not restart".into());
             }
@@ -175,7 +175,7 @@ impl GatewayStatus {
         self.silent_ms > DOWN_AFTER_MS
     }
 
-    fn current(&self) -> Option<&GatewayReport> {
+    fn current_report(&self) -> Option<&GatewayReport> {
         self.report.as_ref().filter(|_| !self.is_down())
     }
 }
@@ -188,14 +188,14 @@ pub fn gateway_health(gateways: &[GatewayStatus]) -> Vec<Finding> {
                        broken,
                        ..
                    }: &GatewayCheck| {
-        let each: Vec<String> = gateways
+        let problems: Vec<String> = gateways
             .iter()
             .filter_map(|gateway| Some(format!("{} {}", gateway.name, broken(gateway)?)))
             .collect();
-        (!each.is_empty()).then(|| Finding {
+        (!problems.is_empty()).then(|| Finding {
             code,
             severity: Severity::Warning,
-            what: each.join(", "),
+            what: problems.join(", "),
             advice,
             muted: false,
         })
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn the_documentation_has_this_table() {
+    fn docs_list_every_gateway_check() {
         let row =
             |check: &GatewayCheck| format!("| `{}` | warning | {} |\n", check.code, check.promise);
         let table: String = GATEWAY_CHECKS.iter().map(row).collect();

@@ -44,8 +44,8 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
         return Some(format!("mixed releases are running: {}", each.join(", ")));
     }
 
-    let waits = processes > 0 && status.feature_level > 0 && known > status.feature_level;
-    waits.then(|| {
+    let awaits_finalize = processes > 0 && status.feature_level > 0 && known > status.feature_level;
+    awaits_finalize.then(|| {
         format!(
             "the upgrade is not finalized: all storage nodes support feature level {known}, but the cluster \
              is at level {}",
@@ -103,8 +103,8 @@ pub(super) fn settings_changed(status: &ClusterStatus) -> Option<String> {
 
 pub(super) fn nodes_flapping(status: &ClusterStatus) -> Option<String> {
     let flaps = |node: &&NodeStatus| node.returns >= FLAPPING_RETURNS;
-    let of = |node: &NodeStatus| format!("{} ({} times)", node.name, node.returns);
-    let named: Vec<String> = status.nodes.iter().filter(flaps).map(of).collect();
+    let describe = |node: &NodeStatus| format!("{} ({} times)", node.name, node.returns);
+    let named: Vec<String> = status.nodes.iter().filter(flaps).map(describe).collect();
     (!named.is_empty()).then(|| {
         format!(
             "nodes that repeatedly became unresponsive in the last hour: {}",

@@ -55,14 +55,14 @@ pub(super) fn capacity_after_loss(status: &ClusterStatus) -> Option<String> {
         .filter(|loss| FULL.contains(&loss.ratio_ppm));
     let is_full = status.capacity.ratio_ppm >= FULL.start;
 
-    let told = |loss: &Loss| {
+    let describe = |loss: &Loss| {
         format!(
             "losing {} would stop writes: cluster fullness (completeness ratio) would be {:.2}",
             loss.name,
             loss.ratio_ppm as f64 / 1e6
         )
     };
-    loss.filter(|_| !is_full).map(told)
+    loss.filter(|_| !is_full).map(describe)
 }
 
 pub(super) fn metadata_full(status: &ClusterStatus) -> Option<String> {
@@ -73,15 +73,15 @@ pub(super) fn metadata_full(status: &ClusterStatus) -> Option<String> {
 }
 
 pub(super) fn metadata_low(status: &ClusterStatus) -> Option<String> {
-    low(status, VolumeUse::Metadata)
+    describe_low_volumes(status, VolumeUse::Metadata)
 }
 
 pub(super) fn backup_low(status: &ClusterStatus) -> Option<String> {
-    low(status, VolumeUse::Backup)
+    describe_low_volumes(status, VolumeUse::Backup)
 }
 
 /// Lists the volumes with less free space than their minimum, or returns `None` if there are none.
-fn low(status: &ClusterStatus, holds: VolumeUse) -> Option<String> {
+fn describe_low_volumes(status: &ClusterStatus, holds: VolumeUse) -> Option<String> {
     let low = status
         .volumes
         .iter()

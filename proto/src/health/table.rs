@@ -2,12 +2,12 @@
 //!
 //! To add a check, add an entry here, a line in docs/health.md (a test prints it), and a case in `tests.rs`.
 
-use super::disks::{disks, is_responding, slow_disks};
+use super::disks::{describe_disks, is_responding, slow_disks};
 use super::processes::{
     buffers_small, certificates_expiring, nodes_flapping, settings_changed, version_skew,
 };
 use super::space::{backup_low, capacity_after_loss, layout_waiting, metadata_full, metadata_low};
-use super::spans::{signed, span};
+use super::spans::{signed_span, span};
 use super::{
     BACKUP_INTERVALS, MEMBER_BEHIND, MEMBER_SILENT_MS, Promise, SOON_DAYS, Severity,
     UNREACHABLE_CALLS, WRITES_WAIT_MS,
@@ -116,7 +116,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "an operator has put a node into maintenance",
         advice: "when the work is finished, run `wmall node maintenance NAME --end`",
         broken: |s| {
-            let expected = names(s.nodes.iter().filter(|n| n.maintenance_until_ms.is_some()));
+            let expected = node_names(s.nodes.iter().filter(|n| n.maintenance_until_ms.is_some()));
             (!expected.is_empty()).then(|| format!("nodes in maintenance: {expected}"))
         },
     },
@@ -154,7 +154,7 @@ pub const TABLE: &[Promise] = &[
         advice: "check that the disks are mounted, and replace them if they are broken; their data is rebuilt \
              on other disks",
         broken: |s| {
-            disks(s, "failed disks", |n, d| {
+            describe_disks(s, "failed disks", |n, d| {
                 (is_responding(n) && d.failed).then(String::new)
             })
         },
@@ -169,7 +169,7 @@ pub const TABLE: &[Promise] = &[
         broken: |s| {
             let refuses =
                 |n: &NodeStatus, d: &DiskStatus| is_responding(n) && !d.writable && !d.failed;
-            disks(s, "disks that are full and reject writes", |n, d| {
+            describe_disks(s, "disks that are full and reject writes", |n, d| {
                 refuses(n, d).then(String::new)
             })
         },
@@ -193,7 +193,7 @@ pub const TABLE: &[Promise] = &[
         advice: "check the disk and the node's log; once fixed, run `wmall disk release NODE/DISK`, otherwise \
              drain the disk",
         broken: |s| {
-            disks(
+            describe_disks(
                 s,
                 "disks quarantined for failing storage challenges",
                 |_, d| d.quarantined.then(String::new),
@@ -211,7 +211,7 @@ pub const TABLE: &[Promise] = &[
             let late = |d: &DiskStatus| {
                 (d.scrub_late_ms > 0).then(|| format!(" by {}", span(d.scrub_late_ms)))
             };
-            disks(s, "scrubs are overdue", |n, d| {
+            describe_disks(s, "scrubs are overdue", |n, d| {
                 if is_responding(n) { late(d) } else { None }
             })
         },
@@ -320,7 +320,7 @@ pub const TABLE: &[Promise] = &[
         advice: "start these metadata nodes, or repair their links; all writes stop if a majority is down",
         broken: |s| {
             let silent = |m: &MemberStatus| m.silent_ms > MEMBER_SILENT_MS;
-            members(s, "metadata nodes not responding to the leader", |m| {
+            describe_members(s, "metadata nodes not responding to the leader", |m| {
                 silent(m).then(|| format!(" for {}", span(m.silent_ms)))
             })
         },
@@ -333,7 +333,7 @@ pub const TABLE: &[Promise] = &[
         advice: "check whether the node's disk or network is slow; if two of three nodes lag, commits wait for \
              them",
         broken: |s| {
-            members(s, "metadata nodes lagging behind the leader", |m| {
+            describe_members(s, "metadata nodes lagging behind the leader", |m| {
                 m.behind
                     .filter(|n| *n > MEMBER_BEHIND)
                     .map(|n| format!(" by {n} entries"))
@@ -349,7 +349,7 @@ pub const TABLE: &[Promise] = &[
         advice: "mount the backup directory or free space in it; the node retries by itself; confirm with \
              `wmall meta snapshot ls`",
         broken: |s| {
-            members(s, "metadata backups are failing", |m| {
+            describe_members(s, "metadata backups are failing", |m| {
                 m.backup
                     .as_ref()?
                     .failed
@@ -368,7 +368,7 @@ pub const TABLE: &[Promise] = &[
             let old = |b: &crate::status::BackupStatus| {
                 b.age_ms > b.every_ms.saturating_mul(BACKUP_INTERVALS)
             };
-            members(s, "no recent metadata backup", |m| {
+            describe_members(s, "no recent metadata backup", |m| {
                 let backup = m.backup.as_ref().filter(|b| old(b))?;
                 Some(format!(" for {}", span(backup.age_ms)))
             })
@@ -382,7 +382,7 @@ pub const TABLE: &[Promise] = &[
         advice: "check the file with `wmall meta snapshot verify FILE`; if it is damaged, remove it and check \
              the disk",
         broken: |s| {
-            members(s, "damaged metadata backups", |m| {
+            describe_members(s, "damaged metadata backups", |m| {
                 m.backup
                     .as_ref()?
                     .damaged
@@ -471,44 +471,44 @@ pub const TABLE: &[Promise] = &[
     },
 ];
 
-fn names<'a>(nodes: impl Iterator<Item = &'a NodeStatus>) -> String {
+fn node_names<'a>(nodes: impl Iterator<Item = &'a NodeStatus>) -> String {
     nodes
         .map(|n| n.name.as_str())
         .collect::<Vec<_>>()
         .join(", ")
 }
 
-/// Returns `what` followed by the metadata nodes for which `of` returns a detail, or `None` if there are
+/// Returns `what` followed by the metadata nodes for which `detail` returns a detail, or `None` if there are
 /// none.
-fn members(
+fn describe_members(
     status: &ClusterStatus,
     what: &str,
-    of: impl Fn(&MemberStatus) -> Option<String>,
+    detail: impl Fn(&MemberStatus) -> Option<String>,
 ) -> Option<String> {
     let named: Vec<String> = status
         .members
         .iter()
-        .filter_map(|m| Some(format!("{}{}", m.name, of(m)?)))
+        .filter_map(|m| Some(format!("{}{}", m.name, detail(m)?)))
         .collect();
     (!named.is_empty()).then(|| format!("{what}: {}", named.join("; ")))
 }
 
 fn writes_refused(status: &ClusterStatus) -> Option<String> {
-    let of = |p: &RefusingPool| {
+    let describe_pool = |p: &RefusingPool| {
         format!(
             "{} of {} placement groups of pool {}",
             p.refusing, p.groups, p.pool
         )
     };
-    let pools: Vec<String> = status.writes.refusing.iter().map(of).collect();
+    let pools: Vec<String> = status.writes.refusing.iter().map(describe_pool).collect();
 
-    let told = || {
+    let describe = || {
         format!(
             "writes fail in {}: too few disks are writable",
             pools.join(", ")
         )
     };
-    (!pools.is_empty()).then(told)
+    (!pools.is_empty()).then(describe)
 }
 
 fn writes_fenced(status: &ClusterStatus) -> Option<String> {
@@ -520,7 +520,7 @@ fn writes_fenced(status: &ClusterStatus) -> Option<String> {
         ));
     }
 
-    disks(
+    describe_disks(
         status,
         "disks that reject every upload because their upload fence is ahead of the cluster clock",
         |_, d| Some(format!(" by {}", span(ahead(d.fenced_before_ms)?))),
@@ -530,7 +530,7 @@ fn writes_fenced(status: &ClusterStatus) -> Option<String> {
 fn nodes_down(status: &ClusterStatus) -> Option<String> {
     let is_down = |n: &&NodeStatus| n.state != NodeState::Up && n.maintenance_until_ms.is_none();
     let count = status.nodes.iter().filter(is_down).count();
-    let down = names(status.nodes.iter().filter(is_down));
+    let down = node_names(status.nodes.iter().filter(is_down));
     (count > 0).then(|| {
         format!(
             "{count} of {} data nodes are not responding: {down}",
@@ -542,14 +542,19 @@ fn nodes_down(status: &ClusterStatus) -> Option<String> {
 fn nodes_unreachable(status: &ClusterStatus) -> Option<String> {
     let is_cut_off =
         |n: &&NodeStatus| n.state == NodeState::Up && n.failed_calls >= UNREACHABLE_CALLS;
-    let of = |n: &NodeStatus| {
+    let describe = |n: &NodeStatus| {
         format!(
             "{} at {} ({} calls failed)",
             n.name, n.address, n.failed_calls
         )
     };
 
-    let nodes: Vec<String> = status.nodes.iter().filter(is_cut_off).map(of).collect();
+    let nodes: Vec<String> = status
+        .nodes
+        .iter()
+        .filter(is_cut_off)
+        .map(describe)
+        .collect();
     (!nodes.is_empty()).then(|| {
         format!(
             "nodes that send heartbeats but are unreachable from the leader: {}",
@@ -559,7 +564,7 @@ fn nodes_unreachable(status: &ClusterStatus) -> Option<String> {
 }
 
 fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
-    let of = |c: &CloneStatus| match &c.refused {
+    let describe = |c: &CloneStatus| match &c.refused {
         Some(refused) => {
             format!(
                 "a second process named {} at {refused} was rejected while the node ran at {}",
@@ -572,12 +577,12 @@ fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
         ),
     };
 
-    let clones: Vec<String> = status.clones.iter().map(of).collect();
+    let clones: Vec<String> = status.clones.iter().map(describe).collect();
     (!clones.is_empty()).then(|| clones.join("; "))
 }
 
-/// Describes the cluster's fullness if `at` accepts its capacity level.
-fn fullness(status: &ClusterStatus, at: impl Fn(CapacityLevel) -> bool) -> Option<String> {
+/// Describes the cluster's fullness if `applies_to` accepts its capacity level.
+fn fullness(status: &ClusterStatus, applies_to: impl Fn(CapacityLevel) -> bool) -> Option<String> {
     let capacity = &status.capacity;
     // A leader of an earlier release reports too few nodes as the level `Danger`.
     let (level, ratio_ppm) = match (capacity.level, capacity.lacks_nodes()) {
@@ -589,7 +594,7 @@ fn fullness(status: &ClusterStatus, at: impl Fn(CapacityLevel) -> bool) -> Optio
         (level, false) => (level, capacity.ratio_ppm),
     };
 
-    at(level).then(|| {
+    applies_to(level).then(|| {
         format!(
             "cluster fullness (completeness ratio) is {:.2}",
             ratio_ppm as f64 / 1e6
@@ -613,7 +618,7 @@ fn clock_skew(status: &ClusterStatus) -> Option<String> {
         .iter()
         .filter(|c| c.off_ms.unsigned_abs() > CLOCK_SLACK_MS);
     let mut clocks: Vec<String> = off
-        .map(|c| format!("{} by {}", c.name, signed(c.off_ms)))
+        .map(|c| format!("{} by {}", c.name, signed_span(c.off_ms)))
         .collect();
 
     if status.clock_behind_ms > UPLOAD_SKEW_MS {

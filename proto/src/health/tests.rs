@@ -1,4 +1,4 @@
-use super::spans::{signed, span};
+use super::spans::{signed_span, span};
 use super::*;
 use crate::capacity::{CapacityLevel, CapacityReport, Crossing, Forecast, Loss, PeerAdvice};
 use crate::grade::GradeCounts;
@@ -19,7 +19,7 @@ const FACTS: ProcessFacts = ProcessFacts {
 };
 
 /// Returns a status that passes every check, with many values right at their thresholds.
-fn fine() -> ClusterStatus {
+fn healthy_status() -> ClusterStatus {
     ClusterStatus {
         cluster: "c".into(),
         feature_level: Release::own().newest_level,
@@ -154,7 +154,7 @@ fn backup(status: &mut ClusterStatus) -> &mut BackupStatus {
 }
 
 /// Returns a volume with 40 MiB free and a minimum of 256 MiB.
-fn low(holds: VolumeUse) -> VolumeStatus {
+fn low_volume(holds: VolumeUse) -> VolumeStatus {
     let room = VolumeRoom {
         free_bytes: 40 << 20,
         bound_bytes: 256 << 20,
@@ -166,10 +166,10 @@ fn low(holds: VolumeUse) -> VolumeStatus {
     }
 }
 
-type Break = fn(&mut ClusterStatus);
+type StatusChange = fn(&mut ClusterStatus);
 
 /// For each check: its code, a change that makes it fail, and the expected finding text.
-const BROKEN: &[(&str, Break, &str)] = &[
+const FAILURE_CASES: &[(&str, StatusChange, &str)] = &[
     (
         "CHUNKS_LOST",
         |s| s.chunks.lost = 1,
@@ -330,22 +330,22 @@ const BROKEN: &[(&str, Break, &str)] = &[
     ),
     (
         "CAPACITY_WARNING",
-        |s| at(s, CapacityLevel::Warning, 700_000),
+        |s| set_capacity(s, CapacityLevel::Warning, 700_000),
         "cluster fullness (completeness ratio) is 0.70",
     ),
     (
         "CAPACITY_DANGER",
-        |s| at(s, CapacityLevel::Danger, 850_000),
+        |s| set_capacity(s, CapacityLevel::Danger, 850_000),
         "cluster fullness (completeness ratio) is 0.85",
     ),
     (
         "CAPACITY_FULL",
-        |s| at(s, CapacityLevel::WritesStopped, 900_000),
+        |s| set_capacity(s, CapacityLevel::WritesStopped, 900_000),
         "cluster fullness (completeness ratio) is 0.90",
     ),
     (
         "CAPACITY_FULL",
-        |s| at(s, CapacityLevel::LedgerStopped, 950_000),
+        |s| set_capacity(s, CapacityLevel::LedgerStopped, 950_000),
         "cluster fullness (completeness ratio) is 0.95",
     ),
     (
@@ -390,12 +390,12 @@ const BROKEN: &[(&str, Break, &str)] = &[
     ),
     (
         "METADATA_VOLUME_LOW",
-        |s| s.volumes = vec![low(VolumeUse::Metadata)],
+        |s| s.volumes = vec![low_volume(VolumeUse::Metadata)],
         "low disk space: metadata-2 has 40 MiB free (minimum 256 MiB)",
     ),
     (
         "BACKUP_VOLUME_LOW",
-        |s| s.volumes = vec![low(VolumeUse::Backup)],
+        |s| s.volumes = vec![low_volume(VolumeUse::Backup)],
         "low disk space: metadata-2 has 40 MiB free (minimum 256 MiB)",
     ),
     (
@@ -428,7 +428,7 @@ const BROKEN: &[(&str, Break, &str)] = &[
     ),
 ];
 
-fn at(status: &mut ClusterStatus, level: CapacityLevel, ppm: u64) {
+fn set_capacity(status: &mut ClusterStatus, level: CapacityLevel, ppm: u64) {
     status.capacity.level = level;
     status.capacity.ratio_ppm = ppm;
     status.capacity.overall_ppm = ppm;
@@ -436,8 +436,8 @@ fn at(status: &mut ClusterStatus, level: CapacityLevel, ppm: u64) {
 
 #[test]
 fn each_check_reports_its_finding() {
-    for (code, breaks, what) in BROKEN {
-        let mut status = fine();
+    for (code, breaks, what) in FAILURE_CASES {
+        let mut status = healthy_status();
         assert_eq!(health(&status), [], "a healthy cluster");
 
         breaks(&mut status);
@@ -456,7 +456,7 @@ fn each_check_reports_its_finding() {
 
     for code in CODES {
         assert!(
-            BROKEN.iter().any(|(of, _, _)| *of == code),
+            FAILURE_CASES.iter().any(|(of, _, _)| *of == code),
             "nothing breaks {code}"
         );
     }
@@ -464,9 +464,9 @@ fn each_check_reports_its_finding() {
 
 #[test]
 fn disk_is_slow_relative_to_the_median() {
-    let mut status = fine();
+    let mut status = healthy_status();
     status.nodes.push(node("data-3", 7003));
-    let told = |status: &mut ClusterStatus, delays: [u64; 3]| {
+    let findings_for = |status: &mut ClusterStatus, delays: [u64; 3]| {
         status
             .nodes
             .iter_mut()
@@ -479,25 +479,25 @@ fn disk_is_slow_relative_to_the_median() {
     };
 
     assert_eq!(
-        told(&mut status, [150, 30, 20]),
+        findings_for(&mut status, [150, 30, 20]),
         [""; 0],
         "five times as long"
     );
     assert_eq!(
-        told(&mut status, [151, 30, 20]),
+        findings_for(&mut status, [151, 30, 20]),
         ["slow disks: data-1/disk-1 (151 ms, median 30 ms)"]
     );
     assert_eq!(
-        told(&mut status, [100, 1, 1]),
+        findings_for(&mut status, [100, 1, 1]),
         [""; 0],
         "disks of two kinds"
     );
     assert_eq!(
-        told(&mut status, [101, 1, 1]),
+        findings_for(&mut status, [101, 1, 1]),
         ["slow disks: data-1/disk-1 (101 ms, median 1 ms)"]
     );
     assert_eq!(
-        told(&mut status, [1999, 0, 1]),
+        findings_for(&mut status, [1999, 0, 1]),
         [""; 0],
         "of one nothing is known, and two don't tell"
     );
@@ -505,7 +505,7 @@ fn disk_is_slow_relative_to_the_median() {
 
 #[test]
 fn unknown_or_stale_values_raise_no_findings() {
-    let mut status = fine();
+    let mut status = healthy_status();
     // A full, slow disk on a node that this leader has not seen yet, and then on a node that is down.
     status.nodes[0].silent_ms = None;
     status.nodes[0].disks[0].writable = false;
@@ -525,9 +525,9 @@ fn unknown_or_stale_values_raise_no_findings() {
 }
 
 #[test]
-fn the_worst_comes_first_and_what_is_muted_last() {
-    let mut all = fine();
-    for (code, breaks, _) in BROKEN {
+fn findings_sort_by_severity_with_muted_last() {
+    let mut all = healthy_status();
+    for (code, breaks, _) in FAILURE_CASES {
         // The capacity levels exclude each other, and the forecast is reported only at the lowest level.
         if !code.starts_with("CAPACITY") {
             breaks(&mut all);
@@ -559,11 +559,11 @@ fn the_worst_comes_first_and_what_is_muted_last() {
 }
 
 #[test]
-fn lengths_of_time_are_written_in_one_unit() {
+fn durations_use_a_single_unit() {
     let spans = [0, 119_999, 120_000, 7_199_999, 7_200_000, 172_800_000].map(span);
     assert_eq!(spans, ["0 s", "119 s", "2 min", "119 min", "2 h", "2 d"]);
     assert_eq!(
-        [-11_000, 300_000, -10_800_000].map(signed),
+        [-11_000, 300_000, -10_800_000].map(signed_span),
         ["-11 s", "+5 min", "-3 h"]
     );
 }
@@ -589,11 +589,11 @@ fn markdown() -> String {
 }
 
 #[test]
-fn the_documentation_has_the_table_as_it_is() {
-    let told = include_str!("../../../docs/health.md");
+fn docs_match_checks_and_thresholds() {
+    let docs = include_str!("../../../docs/health.md");
     let table = markdown();
     assert!(
-        told.contains(&table),
+        docs.contains(&table),
         "docs/health.md is to have this table:\n\n{table}"
     );
 
@@ -610,7 +610,7 @@ fn the_documentation_has_the_table_as_it_is() {
     ] {
         let line = format!("| `{}` | {} |", bound.0, bound.1);
         assert!(
-            told.contains(&line),
+            docs.contains(&line),
             "docs/health.md is to have this line: {line}"
         );
     }
@@ -622,7 +622,7 @@ fn the_documentation_has_the_table_as_it_is() {
 #[test]
 fn too_few_nodes_is_not_reported_as_full() {
     let mut status = ClusterStatus::default();
-    at(
+    set_capacity(
         &mut status,
         CapacityLevel::Danger,
         CapacityReport::NO_ROOM_PPM,

@@ -30,9 +30,9 @@ static DATA_TAGS: AllowedEnumVariants = AllowedEnumVariants::Range {
 };
 
 /// Wire tags of the requests that wrap another one.
-const GRANTING: u32 = 128;
-const GRANTED: u32 = 129;
-const PROVEN: u32 = 130;
+const GRANTING_TAG: u32 = 128;
+const GRANTED_TAG: u32 = 129;
+const PROVEN_TAG: u32 = 130;
 
 /// Any request.
 ///
@@ -443,9 +443,9 @@ impl Encode for Request {
         match self {
             Self::Metadata(request) => request.encode(encoder),
             Self::Data(request) => request.encode(encoder),
-            Self::Granting(request) => (GRANTING, request).encode(encoder),
-            Self::Granted(passes, request) => (GRANTED, passes, request).encode(encoder),
-            Self::Proven(proof, request) => (PROVEN, proof, request).encode(encoder),
+            Self::Granting(request) => (GRANTING_TAG, request).encode(encoder),
+            Self::Granted(passes, request) => (GRANTED_TAG, passes, request).encode(encoder),
+            Self::Proven(proof, request) => (PROVEN_TAG, proof, request).encode(encoder),
         }
     }
 }
@@ -458,12 +458,12 @@ impl<C> Decode<C> for Request {
             .peek_read(4)
             .and_then(|bytes| bytes.first_chunk());
         match tag.map_or(0, |tag| u32::from_le_bytes(*tag)) {
-            GRANTING => {
+            GRANTING_TAG => {
                 Decode::decode(decoder).map(|(_, request): (u32, _)| Self::Granting(request))
             }
-            GRANTED => Decode::decode(decoder)
+            GRANTED_TAG => Decode::decode(decoder)
                 .map(|(_, passes, request): (u32, _, _)| Self::Granted(passes, request)),
-            PROVEN => Decode::decode(decoder)
+            PROVEN_TAG => Decode::decode(decoder)
                 .map(|(_, proof, request): (u32, _, _)| Self::Proven(proof, request)),
             tag if tag >= CallKind::Challenge as u32 => {
                 DataRequest::decode(decoder).map(Self::Data)

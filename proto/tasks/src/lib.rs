@@ -9,12 +9,12 @@ use std::pin::Pin;
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinError, JoinHandle, JoinSet};
 
-type Task<T> = Pin<Box<dyn Future<Output = T> + Send>>;
-type Work = Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>;
+type BoxedTask<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+type BlockingWork = Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>;
 
 /// Like [`tokio::spawn`].
 pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-    tokio::spawn(Box::pin(task) as Task<T>)
+    tokio::spawn(Box::pin(task) as BoxedTask<T>)
 }
 
 /// Adds boxed tasks to a [`JoinSet`].
@@ -25,7 +25,7 @@ pub trait SpawnBoxed<T> {
 
 impl<T: Send + 'static> SpawnBoxed<T> for JoinSet<T> {
     fn spawn_boxed(&mut self, task: impl Future<Output = T> + Send + 'static) -> AbortHandle {
-        self.spawn(Box::pin(task) as Task<T>)
+        self.spawn(Box::pin(task) as BoxedTask<T>)
     }
 }
 
@@ -56,6 +56,6 @@ pub fn blocking_on<T: Send + 'static>(
 
 /// Spawns `work`. This function is not generic, so Tokio's code for blocking tasks is compiled only
 /// once.
-fn start_blocking(runtime: &Handle, work: Work) -> JoinHandle<Box<dyn Any + Send>> {
+fn start_blocking(runtime: &Handle, work: BlockingWork) -> JoinHandle<Box<dyn Any + Send>> {
     runtime.spawn_blocking(work)
 }

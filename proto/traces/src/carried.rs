@@ -24,8 +24,8 @@ impl Carried {
     pub fn by(span: &Span) -> Option<Self> {
         RequestTag::mark_sent();
 
-        let found = sampled(span);
-        let traced = found.map(|f| Self {
+        let span_context = sampled_context(span);
+        let traced = span_context.map(|f| Self {
             trace: f.trace_id().to_bytes(),
             span: f.span_id().to_bytes(),
         });
@@ -65,7 +65,7 @@ impl Carried {
     }
 
     /// Makes `span` a child of the remote caller's span.
-    pub(crate) fn continue_in(self, span: &Span) {
+    pub(crate) fn set_as_parent_of(self, span: &Span) {
         let trace = TraceId::from_bytes(self.trace);
         let parent = SpanId::from_bytes(self.span);
         let remote = SpanContext::new(
@@ -82,19 +82,19 @@ impl Carried {
 }
 
 /// Returns the span's OpenTelemetry context if its trace is sampled.
-fn sampled(span: &Span) -> Option<SpanContext> {
-    if !sampling::is_collected() || span.metadata().is_none_or(|of| of.target() != TARGET) {
+fn sampled_context(span: &Span) -> Option<SpanContext> {
+    if !sampling::is_exporting() || span.metadata().is_none_or(|of| of.target() != TARGET) {
         return None;
     }
 
     let context = span.context();
-    let found = context.span().span_context().clone();
-    (found.is_valid() && found.is_sampled()).then_some(found)
+    let span_context = context.span().span_context().clone();
+    (span_context.is_valid() && span_context.is_sampled()).then_some(span_context)
 }
 
 /// Returns the id of the span's trace if the trace is sampled.
 pub(crate) fn trace_of(span: &Span) -> Option<RequestTag> {
-    sampled(span).map(|found| RequestTag(found.trace_id().to_bytes()))
+    sampled_context(span).map(|found| RequestTag(found.trace_id().to_bytes()))
 }
 
 #[cfg(test)]
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_trace_is_read_as_it_was_written() {
+    fn trace_context_round_trips() {
         let bytes = std::array::from_fn(|n| n as u8);
         assert_eq!(Carried::from_bytes(bytes).to_bytes(), bytes);
         assert_eq!(Carried::by(&Span::none()), None);

@@ -20,14 +20,14 @@ const PATH: &str = "/v1/traces";
 /// The exporter for the current collector. `None` while spans are not collected.
 static CURRENT_EXPORTER: Mutex<Option<Arc<SpanExporter>>> = Mutex::new(None);
 /// The OpenTelemetry resource attributes that identify this process.
-pub(crate) static PROCESS: OnceLock<Resource> = OnceLock::new();
+pub(crate) static PROCESS_RESOURCE: OnceLock<Resource> = OnceLock::new();
 
 /// A blocking HTTP client, used only on the exporter's own thread.
 #[derive(Debug)]
-struct Http;
+struct BlockingHttpClient;
 
 #[async_trait]
-impl HttpClient for Http {
+impl HttpClient for BlockingHttpClient {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         // Use a separate runtime, because the last export happens after the process's runtime has
         // shut down.
@@ -59,10 +59,10 @@ async fn send(request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
 
 /// Builds an exporter for the collector at `address` (`http://HOST:PORT`), or for the one in the environment
 /// if `address` is `None`.
-pub(crate) fn collector(address: Option<&str>) -> Result<SpanExporter, ExporterBuildError> {
+pub(crate) fn build_exporter(address: Option<&str>) -> Result<SpanExporter, ExporterBuildError> {
     let mut builder = SpanExporter::builder()
         .with_http()
-        .with_http_client(Http)
+        .with_http_client(BlockingHttpClient)
         .with_retry_policy(RetryPolicy::disabled());
     if let Some(address) = address {
         builder = builder.with_endpoint(format!("{}{PATH}", address.trim_end_matches('/')));
@@ -71,9 +71,9 @@ pub(crate) fn collector(address: Option<&str>) -> Result<SpanExporter, ExporterB
 }
 
 /// Replaces the current exporter. With `None`, spans are discarded.
-pub(crate) fn send_to(collector: Option<SpanExporter>) {
+pub(crate) fn set_exporter(collector: Option<SpanExporter>) {
     let collector = collector.map(|mut collector| {
-        if let Some(process) = PROCESS.get() {
+        if let Some(process) = PROCESS_RESOURCE.get() {
             collector.set_resource(process);
         }
         Arc::new(collector)
@@ -90,11 +90,11 @@ pub(crate) struct ForwardingExporter;
 
 impl Exporter for ForwardingExporter {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
-        let present = CURRENT_EXPORTER
+        let current = CURRENT_EXPORTER
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
-        match present {
+        match current {
             Some(collector) => collector.export(batch).await,
             None => Ok(()),
         }

@@ -14,36 +14,36 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::collector::{ForwardingExporter, PROCESS, collector, send_to};
-use crate::sampling::{COLLECTED, SHARE};
+use crate::collector::{ForwardingExporter, PROCESS_RESOURCE, build_exporter, set_exporter};
+use crate::sampling::{IS_EXPORTING, SAMPLING_FRACTION};
 use crate::{TARGET, TracesConfig};
 
 /// Environment variables that specify the collector. They override the settings.
-const ENDPOINTS: [&str; 2] = [
+const ENDPOINT_VARS: [&str; 2] = [
     "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
     "OTEL_EXPORTER_OTLP_ENDPOINT",
 ];
 /// If this variable is `true`, the tracing layer is not installed, and no collector can be set later.
-const DISABLED: &str = "OTEL_SDK_DISABLED";
-/// The value `none` turns traces off, like [`DISABLED`].
-const EXPORTER: &str = "OTEL_TRACES_EXPORTER";
+const DISABLED_VAR: &str = "OTEL_SDK_DISABLED";
+/// The value `none` turns traces off, like [`DISABLED_VAR`].
+const EXPORTER_VAR: &str = "OTEL_TRACES_EXPORTER";
 /// Replaces the service name `wmall`.
-const SERVICE_NAME: &str = "OTEL_SERVICE_NAME";
+const SERVICE_NAME_VAR: &str = "OTEL_SERVICE_NAME";
 /// Maximum time that an exiting process waits for the collector.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
 /// The collector in the settings at start-up. The environment overrides this value, but not one that is set
 /// later.
-static FIRST_COLLECTOR: OnceLock<String> = OnceLock::new();
+static STARTUP_COLLECTOR: OnceLock<String> = OnceLock::new();
 
-fn has_value(name: &str, expected: &str) -> bool {
+fn env_var_equals(name: &str, expected: &str) -> bool {
     std::env::var(name).is_ok_and(|value| value.trim().eq_ignore_ascii_case(expected))
 }
 
 /// Returns the variable that names the collector, and its value.
-fn endpoint() -> Option<(&'static str, String)> {
-    ENDPOINTS.iter().find_map(|name| {
+fn endpoint_from_env() -> Option<(&'static str, String)> {
+    ENDPOINT_VARS.iter().find_map(|name| {
         Some((
             *name,
             std::env::var(name).ok().filter(|url| !url.is_empty())?,
@@ -58,7 +58,7 @@ fn needs_tls(url: &str) -> bool {
 
 /// Returns whether the environment specifies a usable collector.
 fn is_set_by_environment() -> bool {
-    endpoint().is_some_and(|(_, url)| !needs_tls(&url))
+    endpoint_from_env().is_some_and(|(_, url)| !needs_tls(&url))
 }
 
 /// Builds the layer that exports this process's spans, with `name` as the service instance id. The collector
@@ -68,11 +68,11 @@ pub fn layer<S>(name: &str, config: Option<&TracesConfig>) -> Option<impl Layer<
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    if has_value(DISABLED, "true") || has_value(EXPORTER, "none") {
+    if env_var_equals(DISABLED_VAR, "true") || env_var_equals(EXPORTER_VAR, "none") {
         return None;
     }
 
-    if let Some((variable, _)) = endpoint().filter(|(_, url)| needs_tls(url)) {
+    if let Some((variable, _)) = endpoint_from_env().filter(|(_, url)| needs_tls(url)) {
         eprintln!(
             "warning: {variable} is ignored, because traces cannot be sent over https://; use the http:// address \
              of a local collector that forwards them"
@@ -82,7 +82,7 @@ where
         return None;
     }
 
-    let service = std::env::var(SERVICE_NAME)
+    let service = std::env::var(SERVICE_NAME_VAR)
         .ok()
         .filter(|name| !name.is_empty());
     let instance = KeyValue::new("service.instance.id", name.to_string());
@@ -91,7 +91,7 @@ where
         .with_attribute(instance)
         .build();
     // The resource is set only once per process.
-    let _ = PROCESS.set(resource.clone());
+    let _ = PROCESS_RESOURCE.set(resource.clone());
 
     let provider = SdkTracerProvider::builder()
         .with_batch_exporter(ForwardingExporter)
@@ -101,7 +101,7 @@ where
     let tracer = PROVIDER.get_or_init(|| provider.build()).tracer("wmall");
 
     let config = config.cloned().unwrap_or_default();
-    let _ = FIRST_COLLECTOR.set(config.collector.clone());
+    let _ = STARTUP_COLLECTOR.set(config.collector.clone());
     if let Err(error) = collect(&config) {
         // Logging is not set up yet.
         eprintln!("traces are disabled: {error}");
@@ -114,32 +114,32 @@ where
     Some(layer.with_filter(Targets::new().with_target(TARGET, tracing::Level::DEBUG)))
 }
 
-fn reason(error: impl std::fmt::Display) -> String {
+fn error_text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
 /// Switches to the given collector, or to none, and sets the sampling fraction.
-fn take(to: Option<SpanExporter>, share: f64) -> Result<(), String> {
+fn switch_collector(exporter: Option<SpanExporter>, share: f64) -> Result<(), String> {
     PROVIDER
         .get()
         .ok_or("tracing was disabled when this process started")?;
 
-    SHARE.store(share.to_bits(), Ordering::Relaxed);
-    COLLECTED.store(to.is_some(), Ordering::Relaxed);
-    send_to(to);
+    SAMPLING_FRACTION.store(share.to_bits(), Ordering::Relaxed);
+    IS_EXPORTING.store(exporter.is_some(), Ordering::Relaxed);
+    set_exporter(exporter);
     Ok(())
 }
 
 /// Applies new settings at run time. A collector from the environment stays in use unless `config` names a
 /// different one than at start-up. Returns the reason if the settings cannot be applied.
 pub fn collect(config: &TracesConfig) -> Result<(), String> {
-    let is_new = !config.collector.is_empty() && FIRST_COLLECTOR.get() != Some(&config.collector);
-    let to = match config.collector.as_str() {
-        _ if is_set_by_environment() && !is_new => Some(collector(None).map_err(reason)?),
+    let is_new = !config.collector.is_empty() && STARTUP_COLLECTOR.get() != Some(&config.collector);
+    let exporter = match config.collector.as_str() {
+        _ if is_set_by_environment() && !is_new => Some(build_exporter(None).map_err(error_text)?),
         "" => None,
-        address => Some(collector(Some(address)).map_err(reason)?),
+        address => Some(build_exporter(Some(address)).map_err(error_text)?),
     };
-    take(to, config.share)
+    switch_collector(exporter, config.share)
 }
 
 /// Flushes the remaining spans, waiting at most one second for the collector.

@@ -18,22 +18,23 @@ const SHARDS: usize = 16;
 /// Maximum number of frames that `stacks` lists.
 const MAX_LISTED: usize = 1000;
 
-static NEXT: AtomicU64 = AtomicU64::new(0);
-static OPEN: [Mutex<BTreeMap<u64, Step>>; SHARDS] = [const { Mutex::new(BTreeMap::new()) }; SHARDS];
+static NEXT_FRAME_NUMBER: AtomicU64 = AtomicU64::new(0);
+static OPEN_FRAMES: [Mutex<BTreeMap<u64, FrameRecord>>; SHARDS] =
+    [const { Mutex::new(BTreeMap::new()) }; SHARDS];
 
 /// An entry of the frame table: a step that a task has entered and not yet left.
 #[derive(Clone)]
-struct Step {
+struct FrameRecord {
     /// The tokio task, or `None` for the main future of the process.
     task: Option<tokio::task::Id>,
     name: &'static str,
     peer: String,
-    place: &'static Location<'static>,
+    location: &'static Location<'static>,
     since: Instant,
 }
 
-fn shard(number: u64) -> MutexGuard<'static, BTreeMap<u64, Step>> {
-    OPEN[number as usize % SHARDS]
+fn shard(number: u64) -> MutexGuard<'static, BTreeMap<u64, FrameRecord>> {
+    OPEN_FRAMES[number as usize % SHARDS]
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
 }
@@ -53,16 +54,16 @@ impl Frame {
     #[track_caller]
     pub fn with_peer(name: &'static str, peer: &str) -> Self {
         let task = tokio::task::try_id();
-        let place = Location::caller();
-        let step = Step {
+        let location = Location::caller();
+        let step = FrameRecord {
             task,
             name,
             peer: peer.into(),
-            place,
+            location,
             since: Instant::now(),
         };
 
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        let number = NEXT_FRAME_NUMBER.fetch_add(1, Ordering::Relaxed);
         shard(number).insert(number, step);
         Self(number)
     }
@@ -76,10 +77,10 @@ impl Drop for Frame {
 
 /// Formats the oldest steps in progress, grouped by task, with each task's outermost step first.
 pub fn stacks() -> String {
-    let open: BTreeMap<u64, Step> = (0..SHARDS as u64)
+    let open: BTreeMap<u64, FrameRecord> = (0..SHARDS as u64)
         .flat_map(|number| shard(number).clone())
         .collect();
-    let mut listed: Vec<&Step> = open.values().take(MAX_LISTED).collect();
+    let mut listed: Vec<&FrameRecord> = open.values().take(MAX_LISTED).collect();
     listed.sort_by_key(|step| step.task);
 
     let mut lines = format!(
@@ -91,10 +92,10 @@ pub fn stacks() -> String {
         lines += &steps[0]
             .task
             .map_or_else(|| "main\n".into(), |task| format!("task {task}\n"));
-        for Step {
+        for FrameRecord {
             name,
             peer,
-            place,
+            location: place,
             since,
             ..
         } in steps
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_task_that_waits_is_listed_with_its_steps_until_it_ends() {
+    async fn waiting_task_is_listed_until_it_ends() {
         let (begun, has_begun) = tokio::sync::oneshot::channel();
         let task = tokio::spawn(async {
             let _outer = Frame::enter("backfill");

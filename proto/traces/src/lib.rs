@@ -39,17 +39,17 @@ pub use task::Task;
 /// The `tracing` target of the spans that are exported.
 const TARGET: &str = "wmall::traces";
 /// The `tracing` target of the spans that are not exported and only attach a request id to log lines.
-const REQUESTS: &str = "wmall::requests";
+const REQUESTS_TARGET: &str = "wmall::requests";
 
 /// Starts the single request of a CLI process, and its trace if it is sampled.
 pub fn begin(name: &str) -> Span {
-    let request = tracing::error_span!(target: REQUESTS, "command", name);
+    let request = tracing::error_span!(target: REQUESTS_TARGET, "command", name);
     let traced =
         || tracing::debug_span!(target: TARGET, parent: &request, "request", otel.name = name);
     let (id, span) = start_request(name, traced);
 
     id.set_own();
-    id.mark(&request);
+    id.attach_to(&request);
     span.unwrap_or(request)
 }
 
@@ -64,20 +64,20 @@ fn start_request(name: &str, traced: impl FnOnce() -> Span) -> (RequestTag, Opti
 }
 
 fn is_in_trace() -> bool {
-    sampling::is_collected() && carried::trace_of(&Span::current()).is_some()
+    sampling::is_exporting() && carried::trace_of(&Span::current()).is_some()
 }
 
 /// Starts a background task such as `backfill`, optionally for a disk or a placement group. Log lines within
 /// the span name the task ([`Task`]), and the span starts a new trace if it is sampled.
 pub fn task(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn Display>) -> Span {
     let task = Task::new(name, disk, group);
-    let request = tracing::error_span!(target: REQUESTS, parent: None, "task", %task);
+    let request = tracing::error_span!(target: REQUESTS_TARGET, parent: None, "task", %task);
     let traced =
         || tracing::debug_span!(target: TARGET, parent: &request, "task", otel.name = name, %task);
     let (id, span) = start_request(name, traced);
 
-    id.mark(&request);
-    request::mark(&request, task);
+    id.attach_to(&request);
+    request::attach_to_span(&request, task);
     span.unwrap_or(request)
 }
 
@@ -106,16 +106,17 @@ pub fn answer(name: &str, peer: &dyn Display, carried: Option<Carried>) -> (Span
     };
 
     let id = carried.request();
-    let request = tracing::error_span!(target: REQUESTS, "call", call = name, %peer, request = %id);
-    id.mark(&request);
+    let request =
+        tracing::error_span!(target: REQUESTS_TARGET, "call", call = name, %peer, request = %id);
+    id.attach_to(&request);
 
-    if !(carried.is_traced() && sampling::is_collected()) {
+    if !(carried.is_traced() && sampling::is_exporting()) {
         return (request, Span::none());
     }
 
     let span = tracing::debug_span!(
         target: TARGET, parent: &request, "answer", otel.name = name, otel.kind = "server", %peer
     );
-    carried.continue_in(&span);
+    carried.set_as_parent_of(&span);
     (request, span)
 }

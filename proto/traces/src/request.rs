@@ -18,7 +18,7 @@ use tracing_subscriber::registry::{LookupSpan, Scope};
 pub struct RequestTag(pub(crate) [u8; 16]);
 
 /// The request id of this process, if it is a CLI command.
-static OWN: OnceLock<RequestTag> = OnceLock::new();
+static PROCESS_REQUEST_ID: OnceLock<RequestTag> = OnceLock::new();
 
 /// Whether a call to a node has carried a request id.
 static IS_SENT: AtomicBool = AtomicBool::new(false);
@@ -42,7 +42,7 @@ impl RequestTag {
 
     /// Returns the request id of this process, if it is a CLI command.
     pub fn own() -> Option<Self> {
-        OWN.get().copied()
+        PROCESS_REQUEST_ID.get().copied()
     }
 
     /// Returns [`Self::own`] once it has been sent to a node. Until then no log can mention it.
@@ -59,7 +59,7 @@ impl RequestTag {
 
     pub(crate) fn set_own(self) {
         // A process runs only one command, so the id is set only once.
-        let _ = OWN.set(self);
+        let _ = PROCESS_REQUEST_ID.set(self);
     }
 
     /// Returns the id of the request that the current span belongs to, or else the process's own id.
@@ -86,13 +86,13 @@ impl RequestTag {
     }
 
     /// Attaches this id to `span`, so that all work within the span belongs to the request.
-    pub(crate) fn mark(self, span: &Span) {
-        mark(span, self);
+    pub(crate) fn attach_to(self, span: &Span) {
+        attach_to_span(span, self);
     }
 }
 
 /// Stores `value` in the span's extensions, where nested spans can find it.
-pub(crate) fn mark<T: Send + Sync + 'static>(span: &Span, value: T) {
+pub(crate) fn attach_to_span<T: Send + Sync + 'static>(span: &Span, value: T) {
     span.with_subscriber(|(id, dispatch)| {
         let registry = dispatch.downcast_ref::<Registry>();
         if let Some(span) = registry.and_then(|registry| registry.span(id)) {
@@ -108,14 +108,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_done_for_a_request_knows_its_id() {
+    fn nested_span_inherits_request_id() {
         let subscriber = tracing_subscriber::registry().with(tracing_subscriber::fmt::layer());
         tracing::subscriber::with_default(subscriber, || {
             assert_eq!(RequestTag::current(), None);
 
             let id = RequestTag::new();
             let span = tracing::error_span!("call");
-            id.mark(&span);
+            id.attach_to(&span);
             let _within = span.entered();
             let _deeper = tracing::error_span!("step").entered();
             assert_eq!(RequestTag::current(), Some(id));

@@ -9,26 +9,27 @@ use opentelemetry_sdk::trace::{Config, Sampler, SamplingDecision, ShouldSample};
 use crate::request::RequestTag;
 
 /// Environment variable that selects the sampler.
-const SAMPLER: &str = "OTEL_TRACES_SAMPLER";
+const SAMPLER_VAR: &str = "OTEL_TRACES_SAMPLER";
 
 /// The sampler selected in the environment, if any. It overrides `share` in the settings.
-static NAMED_SAMPLER: LazyLock<Option<Box<dyn ShouldSample>>> =
-    LazyLock::new(|| is_set(SAMPLER).then(|| Config::default().sampler));
+static ENV_SAMPLER: LazyLock<Option<Box<dyn ShouldSample>>> =
+    LazyLock::new(|| is_env_var_set(SAMPLER_VAR).then(|| Config::default().sampler));
 /// Whether this process currently exports spans to a collector.
-pub(crate) static COLLECTED: AtomicBool = AtomicBool::new(false);
+pub(crate) static IS_EXPORTING: AtomicBool = AtomicBool::new(false);
 /// The sampling fraction, stored as the bits of an `f64`.
-pub(crate) static SHARE: AtomicU64 = AtomicU64::new(0);
+pub(crate) static SAMPLING_FRACTION: AtomicU64 = AtomicU64::new(0);
 
 /// Decides whether a request that starts in this process is sampled. This happens before the first span is
 /// created, so unsampled requests create no trace spans.
 pub(crate) fn is_sampled_request(name: &str, request: RequestTag) -> bool {
-    if !is_collected() {
+    if !is_exporting() {
         return false;
     }
 
-    let by_share = Sampler::TraceIdRatioBased(f64::from_bits(SHARE.load(Ordering::Relaxed)));
-    let sampler = NAMED_SAMPLER.as_deref().unwrap_or(&by_share);
-    let drawn = sampler.should_sample(
+    let by_share =
+        Sampler::TraceIdRatioBased(f64::from_bits(SAMPLING_FRACTION.load(Ordering::Relaxed)));
+    let sampler = ENV_SAMPLER.as_deref().unwrap_or(&by_share);
+    let result = sampler.should_sample(
         None,
         TraceId::from_bytes(request.0),
         name,
@@ -36,14 +37,14 @@ pub(crate) fn is_sampled_request(name: &str, request: RequestTag) -> bool {
         &[],
         &[],
     );
-    drawn.decision == SamplingDecision::RecordAndSample
+    result.decision == SamplingDecision::RecordAndSample
 }
 
-fn is_set(name: &str) -> bool {
+fn is_env_var_set(name: &str) -> bool {
     std::env::var_os(name).is_some_and(|value| !value.is_empty())
 }
 
 /// Returns whether this process currently exports spans.
-pub(crate) fn is_collected() -> bool {
-    COLLECTED.load(Ordering::Relaxed)
+pub(crate) fn is_exporting() -> bool {
+    IS_EXPORTING.load(Ordering::Relaxed)
 }

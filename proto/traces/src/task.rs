@@ -15,13 +15,13 @@ impl Task {
         disk: Option<&dyn Display>,
         group: Option<&dyn Display>,
     ) -> Self {
-        let known = [
+        let labels = [
             ("task", Some(&name as &dyn Display)),
             ("disk", disk),
             ("group", group),
         ];
         Self(
-            known
+            labels
                 .into_iter()
                 .filter_map(|(key, value)| Some((key, value?.to_string())))
                 .collect(),

@@ -17,26 +17,26 @@ const CA_KEY_FILE: &str = "ca.key";
 /// Validity period of CA and issuer certificates: ten years, because they are renewed manually.
 const CA_LIFETIME: Duration = Duration::from_secs(10 * 365 * 86_400);
 
-/// Creates the CA of a new cluster (`ca.pem` and `ca.key`) and a first issuer in `folder`. Returns the
+/// Creates the CA of a new cluster (`ca.pem` and `ca.key`) and a first issuer in `directory`. Returns the
 /// issuer.
-pub fn create_authority(folder: &Path, cluster: ClusterId) -> Result<Issuer, AuthorityError> {
-    if folder.join(CA_KEY_FILE).exists() || Issuer::exists(folder) {
-        return Err(AuthorityError::Exists(folder.display().to_string()));
+pub fn create_authority(directory: &Path, cluster: ClusterId) -> Result<Issuer, AuthorityError> {
+    if directory.join(CA_KEY_FILE).exists() || Issuer::exists(directory) {
+        return Err(AuthorityError::Exists(directory.display().to_string()));
     }
 
     let key = KeyPair::generate()?;
     let params = ca_params(&format!("wmall {cluster}"), 1)?;
     let pem = params.self_signed(&key)?.pem();
 
-    write_private(&folder.join(CA_KEY_FILE), key.serialize_pem().as_bytes())?;
-    write_private(&folder.join(CA_FILE), pem.as_bytes())?;
-    create_issuer(folder)
+    write_private(&directory.join(CA_KEY_FILE), key.serialize_pem().as_bytes())?;
+    write_private(&directory.join(CA_FILE), pem.as_bytes())?;
+    create_issuer(directory)
 }
 
-/// Creates a new issuer in `folder`, signed by the CA that is stored there.
-pub fn create_issuer(folder: &Path) -> Result<Issuer, AuthorityError> {
+/// Creates a new issuer in `directory`, signed by the CA that is stored there.
+pub fn create_issuer(directory: &Path) -> Result<Issuer, AuthorityError> {
     let read = |name: &str| {
-        let path = folder.join(name);
+        let path = directory.join(name);
         fs::read_to_string(&path).map_err(|source| IdentityError::Read {
             path: path.display().to_string(),
             source,
@@ -46,25 +46,25 @@ pub fn create_issuer(folder: &Path) -> Result<Issuer, AuthorityError> {
     let pem = read(CA_FILE)?;
     let key = read(CA_KEY_FILE)?;
     let cluster = cluster_of(&pem).ok_or_else(|| IdentityError::Malformed {
-        path: folder.join(CA_FILE).display().to_string(),
+        path: directory.join(CA_FILE).display().to_string(),
         what: "wmall cluster CA certificate",
     })?;
     let ca = rcgen::Issuer::from_ca_cert_pem(&pem, KeyPair::from_pem(&key)?)?;
 
-    let own = KeyPair::generate()?;
+    let issuer_key = KeyPair::generate()?;
     let params = ca_params(&format!("wmall issuer {cluster}"), 0)?;
-    let certificate = params.signed_by(&own, &ca)?.pem();
+    let certificate = params.signed_by(&issuer_key, &ca)?.pem();
 
-    Issuer::save(folder, &certificate, &own.serialize_pem())?;
-    Issuer::load(folder)
+    Issuer::save(directory, &certificate, &issuer_key.serialize_pem())?;
+    Issuer::load(directory)
 }
 
-/// Returns the parameters of a CA certificate that allows at most `below` levels of intermediate
+/// Returns the parameters of a CA certificate that allows at most `max_path_length` levels of intermediate
 /// CAs under it.
-fn ca_params(name: &str, below: u8) -> Result<CertificateParams, rcgen::Error> {
+fn ca_params(name: &str, max_path_length: u8) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(Vec::new())?;
     params.distinguished_name.push(DnType::CommonName, name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(below));
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(max_path_length));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
 
     let now = SystemTime::now();

@@ -28,10 +28,10 @@ impl Body {
         self.next_of(usize::MAX).await
     }
 
-    /// Returns the next part of at most `most` bytes, or `None` at the end of the body. Cancel-safe: dropping
+    /// Returns the next part of at most `max_bytes` bytes, or `None` at the end of the body. Cancel-safe: dropping
     /// the future loses no data.
-    pub async fn next_of(&mut self, most: usize) -> Result<Option<Bytes>, RpcError> {
-        match self.stream.read(most).await {
+    pub async fn next_of(&mut self, max_bytes: usize) -> Result<Option<Bytes>, RpcError> {
+        match self.stream.read(max_bytes).await {
             Ok(part) => Ok(part.inspect(|part| self.meter.add(part.len()))),
             Err(error) => Err(RpcError::new(
                 ErrorCode::Unreachable,
@@ -51,12 +51,12 @@ impl Drop for Body {
     }
 }
 
-/// Reads a body of exactly `length` bytes, calling `each` on every part as it arrives. Fails if the body is
+/// Reads a body of exactly `length` bytes, calling `on_part` on every part as it arrives. Fails if the body is
 /// longer or shorter.
 pub async fn collect(
     body: &mut Body,
     length: usize,
-    mut each: impl FnMut(&Bytes) + Send,
+    mut on_part: impl FnMut(&Bytes) + Send,
 ) -> Result<Vec<Bytes>, RpcError> {
     let mut parts = Vec::new();
     let mut received = 0;
@@ -65,7 +65,7 @@ pub async fn collect(
         if received > length {
             break;
         }
-        each(&part);
+        on_part(&part);
         parts.push(part);
     }
 

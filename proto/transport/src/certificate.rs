@@ -17,7 +17,7 @@ pub(crate) const CA_FILE: &str = "ca.pem";
 pub(crate) const CERT_FILE: &str = "cert.pem";
 
 /// The previous certificate, used while the newest one is not valid by the local clock.
-pub(crate) const FORMER_FILE: &str = "cert.former.pem";
+pub(crate) const PREVIOUS_CERT_FILE: &str = "cert.former.pem";
 
 pub(crate) const KEY_FILE: &str = "key.pem";
 

@@ -17,7 +17,7 @@ const INITIAL_WINDOW: u64 = 128 << 10;
 /// Added to the floor, so that small windows grow faster and connections converge on equal shares.
 const HEADROOM: u64 = 16 << 10;
 /// The estimated delivery rate is the maximum over this many recent round trips.
-const ROUNDS: usize = 8;
+const RATE_WINDOW_ROUNDS: usize = 8;
 /// The floor as a multiple of the bandwidth-delay product during startup, while the rate grows
 /// quickly.
 const STARTUP_GAIN: f64 = 2.5;
@@ -28,20 +28,20 @@ const FLAT_ROUNDS: u32 = 3;
 /// A round trip that loses more than this share of its bytes counts as congested.
 const HEAVY_LOSS: f64 = 0.1;
 /// The ceiling allows a queueing delay of one round trip plus this time.
-const QUEUE: Duration = Duration::from_millis(50);
+const EXTRA_QUEUE_DELAY: Duration = Duration::from_millis(50);
 /// If the delay exceeds the allowed queueing delay for this long although the window is small, the
 /// route is assumed to have changed.
 const REROUTED_AFTER: Duration = Duration::from_secs(5);
 
 /// Estimates the path's rate from the bytes that each round trip delivers.
 #[derive(Clone, Default)]
-struct Estimate {
+struct PathEstimate {
     /// Recent rates in bytes per second.
     rates: VecDeque<f64>,
     /// The shortest round trip on the current route.
     round_trip: Duration,
     /// The rate when it last grew by a factor of `GAIN` during startup.
-    grown_to: f64,
+    last_growth_rate: f64,
     /// Number of round trips since that growth. Startup has ended once this reaches `FLAT_ROUNDS`.
     flat_rounds: u32,
     is_congested: bool,
@@ -52,14 +52,14 @@ struct Estimate {
 
 /// Bytes delivered and lost during one round trip.
 #[derive(Clone, Copy, Default)]
-struct Round {
+struct RoundStats {
     delivered: u64,
     lost: u64,
     /// Whether the sender ran out of data, in which case the path may be faster than it seems.
     was_idle: bool,
 }
 
-impl Estimate {
+impl PathEstimate {
     fn rate(&self) -> f64 {
         self.rates.iter().copied().fold(0.0, f64::max)
     }
@@ -67,7 +67,8 @@ impl Estimate {
     /// Updates the shortest round trip with a sample. The estimate increases only after a route
     /// change.
     fn add_round_trip(&mut self, sample: Duration, window: u64, now: Instant) {
-        let is_delayed = sample > 2 * self.round_trip + QUEUE && window <= INITIAL_WINDOW;
+        let is_delayed =
+            sample > 2 * self.round_trip + EXTRA_QUEUE_DELAY && window <= INITIAL_WINDOW;
         self.delayed_since = is_delayed.then(|| self.delayed_since.unwrap_or(now));
 
         let is_rerouted = self
@@ -78,7 +79,7 @@ impl Estimate {
         }
     }
 
-    fn add(&mut self, round: Round, took: Duration) {
+    fn add(&mut self, round: RoundStats, took: Duration) {
         let rate = round.delivered as f64 / took.max(Duration::from_micros(1)).as_secs_f64();
 
         // Adding `HEADROOM` keeps a round of only a few packets from counting as congested.
@@ -89,15 +90,15 @@ impl Estimate {
             self.flat_rounds = FLAT_ROUNDS;
         } else if round.was_idle && rate < self.rate() {
             return;
-        } else if rate >= GAIN * self.grown_to && self.flat_rounds < FLAT_ROUNDS {
-            self.grown_to = rate;
+        } else if rate >= GAIN * self.last_growth_rate && self.flat_rounds < FLAT_ROUNDS {
+            self.last_growth_rate = rate;
             self.flat_rounds = 0;
         } else if !round.was_idle {
             self.flat_rounds = FLAT_ROUNDS.min(self.flat_rounds + 1);
         }
 
         self.rates
-            .drain(..self.rates.len().saturating_sub(ROUNDS - 1));
+            .drain(..self.rates.len().saturating_sub(RATE_WINDOW_ROUNDS - 1));
         self.rates.push_back(rate);
     }
 
@@ -113,7 +114,7 @@ impl Estimate {
     }
 
     fn ceiling(&self) -> u64 {
-        (self.rate() * (2 * self.round_trip + QUEUE).as_secs_f64()) as u64 + HEADROOM
+        (self.rate() * (2 * self.round_trip + EXTRA_QUEUE_DELAY).as_secs_f64()) as u64 + HEADROOM
     }
 }
 
@@ -125,7 +126,7 @@ struct RecentLoss {
 }
 
 impl RecentLoss {
-    fn add(&mut self, round: Round, took: Duration) {
+    fn add(&mut self, round: RoundStats, took: Duration) {
         let weight = (-took.as_secs_f64() / 60.0).exp2();
         self.sent = self.sent * weight + (round.delivered + round.lost) as f64;
         self.lost = self.lost * weight + round.lost as f64;
@@ -150,8 +151,8 @@ pub(crate) fn recent_loss_ppm(connection: &quinn::Connection) -> u32 {
 struct BoundedCubic {
     loss: RecentLoss,
     cubic: Cubic,
-    estimate: Estimate,
-    round: Round,
+    estimate: PathEstimate,
+    round: RoundStats,
     /// The round ends when a packet that was sent after this time is acknowledged.
     round_started: Instant,
     newest_acknowledged: Instant,
@@ -189,9 +190,9 @@ impl Controller for BoundedCubic {
         if self.newest_acknowledged >= self.round_started {
             let round = std::mem::replace(
                 &mut self.round,
-                Round {
+                RoundStats {
                     was_idle: app_limited,
-                    ..Round::default()
+                    ..RoundStats::default()
                 },
             );
             let took = now.saturating_duration_since(self.round_started);
@@ -216,7 +217,7 @@ impl Controller for BoundedCubic {
         self.round.lost += lost_bytes;
 
         if is_persistent {
-            self.estimate = Estimate::default();
+            self.estimate = PathEstimate::default();
             self.floor = 0;
         }
     }
@@ -242,9 +243,9 @@ impl Controller for BoundedCubic {
     }
 }
 
-pub(crate) struct Factory;
+pub(crate) struct BoundedCubicFactory;
 
-impl ControllerFactory for Factory {
+impl ControllerFactory for BoundedCubicFactory {
     fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
         let mut config = CubicConfig::default();
         config.initial_window(INITIAL_WINDOW);
@@ -252,8 +253,8 @@ impl ControllerFactory for Factory {
         Box::new(BoundedCubic {
             loss: RecentLoss::default(),
             cubic: Cubic::new(Arc::new(config), now, mtu),
-            estimate: Estimate::default(),
-            round: Round::default(),
+            estimate: PathEstimate::default(),
+            round: RoundStats::default(),
             round_started: now,
             newest_acknowledged: now,
             floor: INITIAL_WINDOW,
@@ -269,9 +270,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lasting_delay_is_a_new_route_unless_the_window_explains_it() {
+    fn lasting_delay_at_small_window_is_new_route() {
         for (window, expected_ms) in [(40 << 10, 150), (4 << 20, 20)] {
-            let mut estimate = Estimate::default();
+            let mut estimate = PathEstimate::default();
             let start = Instant::now();
             for (second, ms) in [(0, 20), (1, 150), (7, 150)] {
                 estimate.add_round_trip(
@@ -288,18 +289,18 @@ mod tests {
     proptest! {
         /// The link queues half of its bandwidth-delay product, and changes its rate twice.
         #[test]
-        fn the_floor_follows_the_link_despite_light_loss(
+        fn floor_tracks_link_rate_despite_light_loss(
             products in prop::array::uniform3(1e5..2e7f64),
             loss in 0.0..0.05f64,
         ) {
             let round_trip = Duration::from_millis(100);
-            let mut estimate = Estimate { round_trip, ..Estimate::default() };
+            let mut estimate = PathEstimate { round_trip, ..PathEstimate::default() };
 
             for product in products {
                 for _ in 0..40 {
                     let sent = estimate.floor();
                     let delivered = (sent as f64 * (1.0 - loss)).min(1.5 * product);
-                    let round = Round { delivered: delivered as u64, lost: sent - delivered as u64, was_idle: false };
+                    let round = RoundStats { delivered: delivered as u64, lost: sent - delivered as u64, was_idle: false };
                     estimate.add(round, round_trip.mul_f64((delivered / product).max(1.0)));
                 }
                 prop_assert!((product..1.5 * product).contains(&(estimate.floor() as f64)));
@@ -308,12 +309,12 @@ mod tests {
     }
 
     #[test]
-    fn a_good_day_does_not_hide_recent_loss() {
+    fn old_traffic_does_not_hide_recent_loss() {
         let mut loss = RecentLoss::default();
         for (seconds, lost) in [(86_400, 0), (300, 80)] {
             for _ in 0..seconds {
                 loss.add(
-                    Round {
+                    RoundStats {
                         delivered: 1000 - lost,
                         lost,
                         was_idle: true,

@@ -10,9 +10,9 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
 use crate::error::TlsError;
-use crate::identity::{Identity, Peer, certified};
+use crate::identity::{Identity, Peer, certified_key};
 
-struct Current {
+struct CurrentIdentity {
     key: Arc<CertifiedKey>,
     peer: Peer,
     /// Number of renewals so far. Connections dialled before the latest renewal are replaced.
@@ -21,12 +21,12 @@ struct Current {
 
 /// Supplies the process's current certificate and key to TLS handshakes, as a server and as a
 /// client.
-pub(crate) struct Credentials(RwLock<Current>);
+pub(crate) struct Credentials(RwLock<CurrentIdentity>);
 
 impl Credentials {
     pub(crate) fn new(identity: &Identity) -> Result<Arc<Self>, TlsError> {
-        let current = Current {
-            key: certified(identity)?,
+        let current = CurrentIdentity {
+            key: certified_key(identity)?,
             peer: identity.peer().clone(),
             generation: 0,
         };
@@ -50,9 +50,9 @@ impl Credentials {
 
     /// Uses `identity` for all later handshakes.
     pub(crate) fn renew(&self, identity: &Identity) -> Result<(), TlsError> {
-        let key = certified(identity)?;
+        let key = certified_key(identity)?;
         let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        *current = Current {
+        *current = CurrentIdentity {
             key,
             peer: identity.peer().clone(),
             generation: current.generation + 1,

@@ -32,7 +32,7 @@ const REMOTE_DIAL_TIMEOUT: Duration = Duration::from_millis(3500);
 /// Delay before the next address is tried. Also the lookup timeout when an IP address is already known.
 const HEAD_START: Duration = Duration::from_millis(250);
 /// Maximum number of resolved addresses that one dial tries.
-const MAX_TRIED: usize = 8;
+const MAX_DIAL_ADDRESSES: usize = 8;
 
 /// The reason a dial failed.
 #[derive(Debug)]
@@ -60,13 +60,13 @@ impl DialError {
 }
 
 /// The result of a DNS lookup.
-type Found = Result<Vec<IpAddr>, String>;
+type LookupResult = Result<Vec<IpAddr>, String>;
 
 /// The lookup state of one host name.
 #[derive(Default)]
 struct KnownAddresses {
     /// The lookup in flight, if any.
-    running: Option<watch::Receiver<Option<Found>>>,
+    running: Option<watch::Receiver<Option<LookupResult>>>,
     /// The last successful result. Used when a lookup fails or times out.
     last: Vec<IpAddr>,
 }
@@ -97,22 +97,22 @@ impl Resolver {
         };
 
         // Run all lookups concurrently, so that they share one timeout.
-        let running = |address: &Address| match address.host() {
+        let ip_or_lookup = |address: &Address| match address.host() {
             Host::Ip(ip) => Ok(*ip),
-            Host::Name(name) => Err((name.clone(), self.begin(name))),
+            Host::Name(name) => Err((name.clone(), self.start_or_join_lookup(name))),
         };
-        let begun: Vec<_> = addresses
+        let lookups: Vec<_> = addresses
             .iter()
-            .map(|address| (address.port(), running(address)))
+            .map(|address| (address.port(), ip_or_lookup(address)))
             .collect();
 
         let deadline = Instant::now() + wait;
         let mut found = Vec::new();
         let mut failed = Vec::new();
-        for (port, host) in begun {
+        for (port, host) in lookups {
             let ips = match host {
                 Ok(ip) => Ok(vec![ip]),
-                Err((name, answer)) => self.answer(&name, answer, deadline).await,
+                Err((name, answer)) => self.await_lookup(&name, answer, deadline).await,
             };
             match ips {
                 Ok(ips) => found.push(
@@ -133,12 +133,12 @@ impl Resolver {
     }
 
     /// Waits for a lookup until `deadline`. Falls back to the previous result if it fails or times out.
-    async fn answer(
+    async fn await_lookup(
         &self,
         name: &HostName,
-        mut answer: watch::Receiver<Option<Found>>,
+        mut answer: watch::Receiver<Option<LookupResult>>,
         deadline: Instant,
-    ) -> Found {
+    ) -> LookupResult {
         let found = match tokio::time::timeout_at(deadline, answer.wait_for(Option::is_some)).await
         {
             Ok(Ok(found)) => found.clone(),
@@ -157,14 +157,14 @@ impl Resolver {
     }
 
     /// Subscribes to the lookup in flight for `name`, or starts one.
-    fn begin(&self, name: &HostName) -> watch::Receiver<Option<Found>> {
+    fn start_or_join_lookup(&self, name: &HostName) -> watch::Receiver<Option<LookupResult>> {
         let mut names = self.lock();
         let known = names.entry(name.clone()).or_default();
         if let Some(running) = &known.running {
             return running.clone();
         }
 
-        let (tell, answer) = watch::channel(None);
+        let (sender, answer) = watch::channel(None);
         known.running = Some(answer.clone());
 
         let this = self.clone();
@@ -188,7 +188,7 @@ impl Resolver {
                 known.last.clone_from(ips);
             }
             drop(names);
-            tell.send_replace(Some(found));
+            sender.send_replace(Some(found));
         });
 
         answer
@@ -203,7 +203,7 @@ fn interleave(lists: &[Vec<SocketAddr>]) -> Vec<SocketAddr> {
         (0..longest).flat_map(|at| lists.iter().filter_map(move |list| list.get(at).copied()));
     let mut seen = HashSet::new();
     all.filter(|address| seen.insert(*address))
-        .take(MAX_TRIED)
+        .take(MAX_DIAL_ADDRESSES)
         .collect()
 }
 
@@ -213,7 +213,7 @@ pub(crate) async fn dial<T>(
     resolver: &Resolver,
     sockets: &Sockets,
     configure: &(dyn Fn(SocketAddr) -> ClientConfig + Send + Sync),
-    (addresses, answered): (&[Address], Option<SocketAddr>),
+    (addresses, last_responder): (&[Address], Option<SocketAddr>),
     name: &str,
     verify_peer: impl Fn(&Connection) -> Result<T, RpcError>,
 ) -> Result<(Connection, T), DialError> {
@@ -221,7 +221,7 @@ pub(crate) async fn dial<T>(
         .resolve(addresses)
         .await
         .map_err(DialError::Nowhere)?;
-    found.sort_by_key(|address| Some(*address) != answered);
+    found.sort_by_key(|address| Some(*address) != last_responder);
 
     let is_local = found.iter().all(|address| address.ip().is_loopback());
     let deadline = Instant::now()
@@ -233,12 +233,12 @@ pub(crate) async fn dial<T>(
     // Shorten the head start so that all attempts begin within the first half of the timeout.
     let head_start = HEAD_START.min(DIAL_TIMEOUT / 2 / found.len().max(1) as u32);
 
-    let mut left = found.into_iter();
-    let mut tries = JoinSet::new();
+    let mut untried = found.into_iter();
+    let mut attempts = JoinSet::new();
     let mut failed = None;
     loop {
-        if let Some(address) = left.next() {
-            let begun = sockets
+        if let Some(address) = untried.next() {
+            let attempt = sockets
                 .for_peer(address.ip())
                 .map_err(|e| e.to_string())
                 .and_then(|socket| {
@@ -246,8 +246,8 @@ pub(crate) async fn dial<T>(
                         .connect_with(configure(address), address, name)
                         .map_err(|e| e.to_string())
                 });
-            match begun {
-                Ok(connecting) => drop(tries.spawn(connecting)),
+            match attempt {
+                Ok(connecting) => drop(attempts.spawn(connecting)),
                 Err(why) => {
                     failed.get_or_insert(DialError::Nowhere(why));
                     continue;
@@ -255,12 +255,12 @@ pub(crate) async fn dial<T>(
             }
         }
 
-        let wait = if left.len() > 0 {
+        let wait = if untried.len() > 0 {
             deadline.min(Instant::now() + head_start)
         } else {
             deadline
         };
-        match tokio::time::timeout_at(wait, tries.join_next()).await {
+        match tokio::time::timeout_at(wait, attempts.join_next()).await {
             Ok(Some(Ok(Ok(connection)))) => match verify_peer(&connection) {
                 Ok(known) => return Ok((connection, known)),
                 Err(error) => failed = Some(DialError::Stranger(error)),
@@ -268,7 +268,7 @@ pub(crate) async fn dial<T>(
             // An error from one address is more informative than a timeout from another.
             Ok(Some(Ok(Err(error)))) => failed = Some(DialError::Refused(error)),
             Ok(Some(Err(_))) => {}
-            Ok(None) if left.len() == 0 => return Err(failed.unwrap_or(DialError::Late)),
+            Ok(None) if untried.len() == 0 => return Err(failed.unwrap_or(DialError::Late)),
             Ok(None) => {}
             // Report the timeout instead of a wrong peer at a stale address, which says nothing about the
             // address that has not responded.
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn each_name_has_its_turn() {
+    fn interleave_alternates_between_names() {
         let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
         let many: Vec<SocketAddr> = (1..=20).map(at).collect();
         let found = interleave(&[many, vec![at(1), at(30)], vec![at(40)]]);

@@ -11,7 +11,7 @@ use wmall_proto::status::ProcessFacts;
 
 use crate::credentials::Credentials;
 use crate::error::TlsError;
-use crate::holders::Holders;
+use crate::holders::ServerBudgets;
 use crate::identity::{Identity, Peer};
 use crate::pool::Pool;
 use crate::reset::ResetSecret;
@@ -57,7 +57,7 @@ pub struct Endpoint {
     pub(crate) pool: Arc<Pool>,
     pub(crate) tcp: Arc<TcpPool>,
     /// The connections, calls and memory that each principal is using.
-    pub(crate) holders: Holders,
+    pub(crate) budgets: ServerBudgets,
 }
 
 impl Endpoint {
@@ -122,7 +122,7 @@ impl Endpoint {
 
         let cluster = identity.cluster();
         let ca_fingerprint = identity.ca_fingerprint();
-        let holders = Holders::default();
+        let budgets = ServerBudgets::default();
         Ok(Self {
             tcp: TcpPool::new(connector, cluster, revoked.subscribe()),
             sockets,
@@ -132,7 +132,7 @@ impl Endpoint {
             revoked,
             server_tls,
             pool,
-            holders,
+            budgets,
         })
     }
 
@@ -165,7 +165,7 @@ impl Endpoint {
 
     /// Returns the name, current usage and capacity of each server resource that peers consume.
     pub fn queues(&self) -> [(&'static str, u64, u64); 4] {
-        self.holders.queues()
+        self.budgets.queues()
     }
 
     /// Returns the id of the cluster that this endpoint belongs to.
@@ -187,15 +187,15 @@ impl Endpoint {
     /// Replaces the revocation list and closes the connections that use a revoked certificate. The list must
     /// be sorted by principal.
     pub fn set_revoked(&self, revoked: &[Revocation]) {
-        let news = self.revoked.send_if_modified(|now| {
-            let news = **now != *revoked;
-            if news {
-                *now = revoked.into();
+        let has_changed = self.revoked.send_if_modified(|current| {
+            let differs = **current != *revoked;
+            if differs {
+                *current = revoked.into();
             }
-            news
+            differs
         });
 
-        if news {
+        if has_changed {
             self.pool.drop_revoked();
         }
     }
@@ -203,7 +203,7 @@ impl Endpoint {
     /// Registers fallback addresses for nodes, such as those in the configuration. A dial tries them if the
     /// given address does not respond, so a node is reachable as long as one of its addresses is correct.
     pub fn also_at(&self, targets: &[Target]) {
-        self.pool.also_at(targets);
+        self.pool.add_fallback_addresses(targets);
     }
 
     /// Closes all connections and waits briefly for the peers to be notified.

@@ -18,10 +18,10 @@ pub(crate) fn write_private(path: &Path, content: &[u8]) -> Result<(), Authority
 
     // Use a unique temporary name, because another process may be renewing the same identity.
     let mut random = [0u8; 8];
-    let drawn = rustls::crypto::aws_lc_rs::default_provider()
+    let filled = rustls::crypto::aws_lc_rs::default_provider()
         .secure_random
         .fill(&mut random);
-    drawn.map_err(|_| failed(std::io::Error::other("the random number generator failed")))?;
+    filled.map_err(|_| failed(std::io::Error::other("the random number generator failed")))?;
     let temporary = path.with_extension(format!("{}.new", wmall_proto::ids::to_hex(&random)));
 
     let mut file = OpenOptions::new()
@@ -36,8 +36,8 @@ pub(crate) fn write_private(path: &Path, content: &[u8]) -> Result<(), Authority
 
     fs::rename(&temporary, path).map_err(failed)?;
     // Sync the directory, so that the rename survives a crash.
-    let folder = path.parent().map(File::open).transpose().map_err(failed)?;
-    folder.map_or(Ok(()), |f| f.sync_all()).map_err(failed)
+    let directory = path.parent().map(File::open).transpose().map_err(failed)?;
+    directory.map_or(Ok(()), |f| f.sync_all()).map_err(failed)
 }
 
 /// Removes a file if it exists.

@@ -55,9 +55,9 @@ const CALLS: Bounds = Bounds {
     first: 128,
     reserve: 2048,
 };
-/// Limits on request header bytes beyond [`FREE_HEADER`] per call, held from their arrival to the end of the
+/// Limits on request header bytes beyond [`FREE_HEADER_BYTES`] per call, held from their arrival to the end of the
 /// call.
-const HEADERS: Bounds = Bounds {
+const REQUEST_HEADER_BYTES: Bounds = Bounds {
     room: 128 * MIB,
     most: 32 * MIB,
     kept: 64 * MIB,
@@ -65,7 +65,7 @@ const HEADERS: Bounds = Bounds {
     reserve: 64 * MIB,
 };
 /// Limits on response bytes that callers have not read yet.
-const ANSWERS: Bounds = Bounds {
+const RESPONSE_BYTES: Bounds = Bounds {
     room: 256 * MIB,
     most: 64 * MIB,
     kept: 96 * MIB,
@@ -86,16 +86,16 @@ const NODE_RATE: Rate = Rate {
 const ITEMS_PER_CALL: usize = 8;
 
 /// Request headers up to this many bytes are not charged to the budget.
-pub(crate) const FREE_HEADER: usize = 16 << 10;
+pub(crate) const FREE_HEADER_BYTES: usize = 16 << 10;
 /// Responses up to this many bytes are not charged to the budget.
-pub(crate) const FREE_ANSWER: usize = 16 << 10;
+pub(crate) const FREE_RESPONSE_BYTES: usize = 16 << 10;
 
 /// A principal: the role and name in a certificate. All its certificates and processes share the same limits.
 pub type Holder = Arc<Actor>;
 
 /// All resource budgets and rate limiters of a server.
 #[derive(Clone)]
-pub(crate) struct Holders {
+pub(crate) struct ServerBudgets {
     handshakes: Room<IpAddr>,
     connections: Room<Holder>,
     tcp_connections: Room<Holder>,
@@ -105,15 +105,15 @@ pub(crate) struct Holders {
     rates: Arc<Mutex<Rates<Holder>>>,
 }
 
-impl Default for Holders {
+impl Default for ServerBudgets {
     fn default() -> Self {
         Self {
             handshakes: Room::new(HANDSHAKES),
             connections: Room::new(CONNECTIONS),
             tcp_connections: Room::new(TCP_CONNECTIONS),
             calls: Room::new(CALLS),
-            headers: Room::new(HEADERS),
-            answers: Room::new(ANSWERS),
+            headers: Room::new(REQUEST_HEADER_BYTES),
+            answers: Room::new(RESPONSE_BYTES),
             rates: Arc::default(),
         }
     }
@@ -121,25 +121,25 @@ impl Default for Holders {
 
 /// A principal's handle on the server's budgets.
 #[derive(Clone)]
-pub(crate) struct Client {
+pub(crate) struct PrincipalBudget {
     pub(crate) holder: Holder,
     privileged: bool,
-    holders: Holders,
+    budgets: ServerBudgets,
 }
 
-impl Holders {
+impl ServerBudgets {
     /// Returns the name, current usage and capacity of each budget.
     pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 4] {
-        let of = |name, room: &Room<Holder>| {
-            let (taken, most) = room.filled();
-            (name, taken, most)
+        let usage = |name, room: &Room<Holder>| {
+            let (taken, capacity) = room.filled();
+            (name, taken, capacity)
         };
 
         [
-            of("connections", &self.connections),
-            of("calls", &self.calls),
-            of("request_bytes", &self.headers),
-            of("answer_bytes", &self.answers),
+            usage("connections", &self.connections),
+            usage("calls", &self.calls),
+            usage("request_bytes", &self.headers),
+            usage("answer_bytes", &self.answers),
         ]
     }
 
@@ -152,49 +152,49 @@ impl Holders {
         &self.handshakes
     }
 
-    pub(crate) fn client(&self, peer: &Peer) -> Client {
+    pub(crate) fn for_peer(&self, peer: &Peer) -> PrincipalBudget {
         let holder = Arc::new(peer.actor());
         let privileged = peer.role.is_privileged();
-        Client {
+        PrincipalBudget {
             holder,
             privileged,
-            holders: self.clone(),
+            budgets: self.clone(),
         }
     }
 }
 
-impl Client {
+impl PrincipalBudget {
     /// Reserves one connection. Returns the reservation, this principal's connection count and the total
     /// count.
-    pub(crate) fn connect(&self) -> Result<(Reservation<Holder>, u64, u64), Refusal> {
-        let place = self
-            .holders
-            .connections
-            .try_take(self.holder.clone(), self.privileged, 1)?;
+    pub(crate) fn reserve_connection(&self) -> Result<(Reservation<Holder>, u64, u64), Refusal> {
+        let reservation =
+            self.budgets
+                .connections
+                .try_take(self.holder.clone(), self.privileged, 1)?;
         let (own, all) = self.connections();
-        Ok((place, own, all))
+        Ok((reservation, own, all))
     }
 
-    pub(crate) fn connect_tcp(&self) -> Result<Reservation<Holder>, Refusal> {
-        self.holders
+    pub(crate) fn reserve_tcp_connection(&self) -> Result<Reservation<Holder>, Refusal> {
+        self.budgets
             .tcp_connections
             .try_take(self.holder.clone(), self.privileged, 1)
     }
 
     /// Returns this principal's connection count and the total count.
     pub(crate) fn connections(&self) -> (u64, u64) {
-        let standing = self.holders.connections.standing(&self.holder);
+        let standing = self.budgets.connections.standing(&self.holder);
         (standing.own, standing.room.saturating_add(standing.reserve))
     }
 
     /// Reserves one call, or fails with `Busy` if the rate limit or the concurrency limit is reached.
-    pub(crate) fn call(&self) -> Result<Reservation<Holder>, RpcError> {
+    pub(crate) fn reserve_call(&self) -> Result<Reservation<Holder>, RpcError> {
         self.charge(1)?;
-        let place = self
-            .holders
+        let reservation = self
+            .budgets
             .calls
             .try_take(self.holder.clone(), self.privileged, 1);
-        place.map_err(|refusal| self.busy(refusal, "calls in flight", CALLS))
+        reservation.map_err(|refusal| self.busy_error(refusal, "calls in flight", CALLS))
     }
 
     /// Charges the rate limit for a call with `items` items, beyond the one token that the call has paid.
@@ -214,7 +214,7 @@ impl Client {
         };
 
         let mut rates = self
-            .holders
+            .budgets
             .rates
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
@@ -230,23 +230,23 @@ impl Client {
     }
 
     /// Returns an empty reservation for the bytes of a request header.
-    pub(crate) fn header(&self) -> Reservation<Holder> {
-        self.holders
+    pub(crate) fn header_reservation(&self) -> Reservation<Holder> {
+        self.budgets
             .headers
             .place(self.holder.clone(), self.privileged)
     }
 
     pub(crate) fn header_limit_error(&self, refusal: Refusal) -> RpcError {
-        self.busy(refusal, "request bytes in flight", HEADERS)
+        self.busy_error(refusal, "request bytes in flight", REQUEST_HEADER_BYTES)
     }
 
     pub(crate) fn answers(&self) -> Answers {
         Answers {
-            client: self.clone(),
+            budget: self.clone(),
         }
     }
 
-    fn busy(&self, refusal: Refusal, what: &str, bounds: Bounds) -> RpcError {
+    fn busy_error(&self, refusal: Refusal, what: &str, bounds: Bounds) -> RpcError {
         let reason = match refusal {
             Refusal::Own => {
                 format!(
@@ -268,42 +268,45 @@ impl Client {
 /// A principal's memory budget for response bytes.
 #[derive(Clone)]
 pub struct Answers {
-    client: Client,
+    budget: PrincipalBudget,
 }
 
 impl Answers {
     /// Reserves memory for a response that is already built. Fails instead of waiting.
     pub(crate) fn take(&self, bytes: usize) -> Result<Reservation<Holder>, RpcError> {
-        let Client {
+        let PrincipalBudget {
             holder,
             privileged,
-            holders,
-        } = &self.client;
-        let place = holders
+            budgets: holders,
+        } = &self.budget;
+        let reservation = holders
             .answers
             .try_take(holder.clone(), *privileged, bytes as u64);
-        place.map_err(|refusal| self.not_read(refusal))
+        reservation.map_err(|refusal| self.unread_limit_error(refusal))
     }
 
     /// Reserves memory for response bytes that are about to be produced. Waits for callers to read earlier
     /// responses, for at most the timeout after which a stalled reader is dropped.
     pub async fn room(&self, bytes: usize) -> Result<Reservation<Holder>, RpcError> {
-        let Client {
+        let PrincipalBudget {
             holder,
             privileged,
-            holders,
-        } = &self.client;
+            budgets: holders,
+        } = &self.budget;
         let waiting = holders.answers.take(
             holder.clone(),
             *privileged,
             bytes as u64,
             READER_STALL_TIMEOUT,
         );
-        waiting.await.map_err(|refusal| self.not_read(refusal))
+        waiting
+            .await
+            .map_err(|refusal| self.unread_limit_error(refusal))
     }
 
-    fn not_read(&self, refusal: Refusal) -> RpcError {
-        self.client.busy(refusal, "unread response bytes", ANSWERS)
+    fn unread_limit_error(&self, refusal: Refusal) -> RpcError {
+        self.budget
+            .busy_error(refusal, "unread response bytes", RESPONSE_BYTES)
     }
 }
 
@@ -321,8 +324,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_holder_can_take_what_is_kept_for_others() {
-        for bounds in [HANDSHAKES, CONNECTIONS, CALLS, HEADERS, ANSWERS] {
+    fn budgets_leave_capacity_for_other_principals() {
+        for bounds in [
+            HANDSHAKES,
+            CONNECTIONS,
+            CALLS,
+            REQUEST_HEADER_BYTES,
+            RESPONSE_BYTES,
+        ] {
             let Bounds {
                 room,
                 most,
@@ -340,13 +349,13 @@ mod tests {
             );
         }
 
-        for bounds in [CONNECTIONS, CALLS, HEADERS, ANSWERS] {
+        for bounds in [CONNECTIONS, CALLS, REQUEST_HEADER_BYTES, RESPONSE_BYTES] {
             assert!(bounds.reserve > 0, "{bounds:?}");
         }
     }
 
     #[test]
-    fn a_network_of_addresses_is_one_source() {
+    fn ipv6_prefix_counts_as_one_source() {
         let ip = |text: &str| source(text.parse().unwrap());
         assert_eq!(ip("2001:db8:1:2:3:4:5:6"), ip("2001:db8:1:2:ffff::1"));
         assert_ne!(ip("2001:db8:1:2::1"), ip("2001:db8:1:3::1"));

@@ -15,7 +15,7 @@ use wmall_proto::ids::{ClusterId, parse_hex};
 use wmall_proto::{NodeName, Role};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-use crate::certificate::{CA_FILE, CERT_FILE, CLOCK_SKEW, FORMER_FILE, KEY_FILE};
+use crate::certificate::{CA_FILE, CERT_FILE, CLOCK_SKEW, KEY_FILE, PREVIOUS_CERT_FILE};
 use crate::clock::now_ms;
 use crate::error::{IdentityError, TlsError};
 use crate::provider::provider;
@@ -172,47 +172,52 @@ pub struct Identity {
 impl Identity {
     /// Reads `ca.pem`, `cert.pem` and `key.pem` from a directory. If the certificate is not currently valid
     /// but the previous one is, uses the previous one.
-    pub fn load(folder: &Path) -> Result<Self, IdentityError> {
-        Self::load_at(folder, now_ms())
+    pub fn load(directory: &Path) -> Result<Self, IdentityError> {
+        Self::load_at(directory, now_ms())
     }
 
     /// Like `load`, with `now_ms` as the current time.
-    pub(crate) fn load_at(folder: &Path, now_ms: u64) -> Result<Self, IdentityError> {
-        let newest = Self::with(folder, CERT_FILE)?;
+    pub(crate) fn load_at(directory: &Path, now_ms: u64) -> Result<Self, IdentityError> {
+        let newest = Self::load_with_certificate(directory, CERT_FILE)?;
         if newest.peer.is_valid(now_ms) {
             return Ok(newest);
         }
 
         // Ignore a previous certificate for a different principal or key. It is left over from manually
         // replacing the other files.
-        let stands_in = |former: &Self| {
+        let is_usable_fallback = |former: &Self| {
             former.peer.is_valid(now_ms)
                 && former.peer.actor() == newest.peer.actor()
                 && former.peer.cluster == newest.peer.cluster
-                && certified(former).is_ok()
+                && certified_key(former).is_ok()
         };
-        let former = Self::with(folder, FORMER_FILE).ok().filter(stands_in);
+        let former = Self::load_with_certificate(directory, PREVIOUS_CERT_FILE)
+            .ok()
+            .filter(is_usable_fallback);
         Ok(former.unwrap_or(newest))
     }
 
     /// Loads the identity using the certificate file named `certificate`.
-    pub(crate) fn with(folder: &Path, certificate: &str) -> Result<Self, IdentityError> {
+    pub(crate) fn load_with_certificate(
+        directory: &Path,
+        certificate: &str,
+    ) -> Result<Self, IdentityError> {
         let malformed = |name: &str, what| IdentityError::Malformed {
-            path: folder.join(name).display().to_string(),
+            path: directory.join(name).display().to_string(),
             what,
         };
 
-        let ca = CertificateDer::from_pem_slice(&read(folder, CA_FILE)?)
+        let ca = CertificateDer::from_pem_slice(&read_pem_file(directory, CA_FILE)?)
             .map_err(|_| malformed(CA_FILE, "certificate"))?;
 
-        let pem = read(folder, certificate)?;
+        let pem = read_pem_file(directory, certificate)?;
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
         let chain = chain.map_err(|_| malformed(certificate, "certificate"))?;
         let own = chain
             .first()
             .ok_or_else(|| malformed(certificate, "certificate"))?;
 
-        let key = PrivateKeyDer::from_pem_slice(&read(folder, KEY_FILE)?)
+        let key = PrivateKeyDer::from_pem_slice(&read_pem_file(directory, KEY_FILE)?)
             .map_err(|_| malformed(KEY_FILE, "private key"))?;
         let peer = Peer::of_certificate(own)?;
         Ok(Self {
@@ -229,12 +234,12 @@ impl Identity {
             path: KEY_FILE.into(),
             what: "key that matches the certificate",
         };
-        certified(self).map(drop).map_err(mismatch)
+        certified_key(self).map(drop).map_err(mismatch)
     }
 
     /// Returns whether the directory contains an identity.
-    pub fn exists(folder: &Path) -> bool {
-        folder.join(CERT_FILE).exists()
+    pub fn exists(directory: &Path) -> bool {
+        directory.join(CERT_FILE).exists()
     }
 
     /// Returns the subject and validity period of the certificate.
@@ -258,9 +263,9 @@ impl Identity {
     }
 }
 
-/// Reads a PEM file from `folder`, normalising its text encoding and white space.
-pub(crate) fn read(folder: &Path, name: &str) -> Result<Vec<u8>, IdentityError> {
-    let path = folder.join(name);
+/// Reads a PEM file from `directory`, normalising its text encoding and white space.
+pub(crate) fn read_pem_file(directory: &Path, name: &str) -> Result<Vec<u8>, IdentityError> {
+    let path = directory.join(name);
     let bytes = fs::read(&path).map_err(|source| IdentityError::Read {
         path: path.display().to_string(),
         source,
@@ -272,7 +277,7 @@ pub(crate) fn read(folder: &Path, name: &str) -> Result<Vec<u8>, IdentityError> 
 }
 
 /// Pairs the certificate chain with the private key. Fails if they do not match.
-pub(crate) fn certified(identity: &Identity) -> Result<Arc<CertifiedKey>, TlsError> {
+pub(crate) fn certified_key(identity: &Identity) -> Result<Arc<CertifiedKey>, TlsError> {
     let key = CertifiedKey::from_der(
         identity.chain.clone(),
         identity.key.clone_key(),

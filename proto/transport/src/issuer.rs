@@ -15,10 +15,12 @@ use wmall_proto::ids::ClusterId;
 use wmall_proto::join::IssuedCertificate;
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
-use crate::certificate::{CA_FILE, CERT_FILE, CLOCK_SKEW, FORMER_FILE, KEY_FILE, cluster_of};
+use crate::certificate::{
+    CA_FILE, CERT_FILE, CLOCK_SKEW, KEY_FILE, PREVIOUS_CERT_FILE, cluster_of,
+};
 use crate::error::{AuthorityError, IdentityError};
 use crate::files::{remove_if_exists, write_private};
-use crate::identity::{read, role_uri};
+use crate::identity::{read_pem_file, role_uri};
 
 pub(crate) const ISSUER_FILE: &str = "issuer.pem";
 pub(crate) const ISSUER_KEY_FILE: &str = "issuer.key";
@@ -49,11 +51,12 @@ pub struct Subject {
 
 impl Issuer {
     /// Loads the issuer and the CA certificate from a directory.
-    pub fn load(folder: &Path) -> Result<Self, AuthorityError> {
-        let text =
-            |name| read(folder, name).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    pub fn load(directory: &Path) -> Result<Self, AuthorityError> {
+        let text = |name| {
+            read_pem_file(directory, name).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+        };
         let malformed = |name: &str, what| IdentityError::Malformed {
-            path: folder.join(name).display().to_string(),
+            path: directory.join(name).display().to_string(),
             what,
         };
 
@@ -80,8 +83,8 @@ impl Issuer {
     }
 
     /// Returns whether the directory contains an issuer.
-    pub fn exists(folder: &Path) -> bool {
-        folder.join(ISSUER_KEY_FILE).exists()
+    pub fn exists(directory: &Path) -> bool {
+        directory.join(ISSUER_KEY_FILE).exists()
     }
 
     /// Returns the issuer's certificate and private key, both as PEM.
@@ -90,10 +93,10 @@ impl Issuer {
     }
 
     /// Writes an issuer's PEM certificate and key to the directory that holds the CA certificate.
-    pub fn save(folder: &Path, certificate: &str, key: &str) -> Result<(), AuthorityError> {
-        write_private(&folder.join(ISSUER_FILE), certificate.as_bytes())?;
+    pub fn save(directory: &Path, certificate: &str, key: &str) -> Result<(), AuthorityError> {
+        write_private(&directory.join(ISSUER_FILE), certificate.as_bytes())?;
         // Write the key last, because `exists` checks for it.
-        write_private(&folder.join(ISSUER_KEY_FILE), key.as_bytes())
+        write_private(&directory.join(ISSUER_KEY_FILE), key.as_bytes())
     }
 
     /// Issues a certificate for a signing request (PKCS #10, DER). Only the request's public key is used; its
@@ -124,7 +127,7 @@ impl Issuer {
     /// read.
     pub fn issue(
         &self,
-        folder: &Path,
+        directory: &Path,
         role: Role,
         node: &NodeName,
         lifetime: Duration,
@@ -135,27 +138,27 @@ impl Issuer {
             lifetime,
             map_version: 0,
         };
-        self.issue_at(folder, &subject, SystemTime::now())
+        self.issue_at(directory, &subject, SystemTime::now())
     }
 
     /// Like `issue`, with `now` as the current time.
     pub(crate) fn issue_at(
         &self,
-        folder: &Path,
+        directory: &Path,
         subject: &Subject,
         now: SystemTime,
     ) -> Result<(), AuthorityError> {
         let key = KeyPair::generate()?;
         let certificate = self.sign(subject, &key, now)?;
 
-        remove_if_exists(&folder.join(FORMER_FILE))?;
-        write_private(&folder.join(KEY_FILE), key.serialize_pem().as_bytes())?;
+        remove_if_exists(&directory.join(PREVIOUS_CERT_FILE))?;
+        write_private(&directory.join(KEY_FILE), key.serialize_pem().as_bytes())?;
         write_chain(
-            folder,
+            directory,
             CERT_FILE,
             &[certificate.as_ref(), self.certificate.as_ref()],
         )?;
-        write_private(&folder.join(CA_FILE), pem(&self.ca).as_bytes())
+        write_private(&directory.join(CA_FILE), pem(&self.ca).as_bytes())
     }
 
     fn sign(
@@ -196,13 +199,13 @@ impl Issuer {
 /// Builds a big-endian serial number from the cluster map version (8 bytes), the time of issue in
 /// milliseconds (6 bytes) and 6 random bytes. These 20 bytes are the maximum in RFC 5280, section 4.1.2.2.
 fn serial(map_version: u64, issued: SystemTime) -> SerialNumber {
-    let since = issued
+    let issued_ms = issued
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()
         .as_millis() as u64;
     // Map versions use at most 63 bits, so the serial number is positive.
     let mut bytes = map_version.to_be_bytes().to_vec();
-    bytes.extend_from_slice(&since.to_be_bytes()[2..]);
+    bytes.extend_from_slice(&issued_ms.to_be_bytes()[2..]);
 
     let mut random = [0u8; 6];
     // If this fails, certificates issued in the same millisecond share a serial number. Nothing here needs it
@@ -239,10 +242,10 @@ pub(crate) fn pem(der: &[u8]) -> String {
 /// Writes a certificate followed by the issuer's into a single file, so that a crash leaves either the old
 /// chain or the new one.
 pub(crate) fn write_chain(
-    folder: &Path,
+    directory: &Path,
     file: &str,
     chain: &[&[u8]],
 ) -> Result<(), AuthorityError> {
     let text: String = chain.iter().map(|der| pem(der)).collect();
-    write_private(&folder.join(file), text.as_bytes())
+    write_private(&directory.join(file), text.as_bytes())
 }

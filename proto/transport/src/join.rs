@@ -15,7 +15,7 @@ use wmall_proto::join::{
 use wmall_proto::share::Bounds;
 use wmall_proto::{ErrorCode, NodeName, RpcError, codec};
 
-use crate::certificate::{CA_FILE, CERT_FILE, FORMER_FILE, KEY_FILE};
+use crate::certificate::{CA_FILE, CERT_FILE, KEY_FILE, PREVIOUS_CERT_FILE};
 use crate::clock::now_ms;
 use crate::connection_id::ephemeral_config;
 use crate::dial::{DialError, Resolver, dial};
@@ -46,7 +46,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Total time that a joining process keeps trying the metadata nodes.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(45);
 /// Pause between rounds over the metadata nodes.
-const PAUSE: Duration = Duration::from_millis(300);
+const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
 /// Handles join requests from unauthenticated peers.
 pub trait JoinHandler: Send + Sync + 'static {
@@ -78,16 +78,21 @@ impl JoinServer {
 
     /// Serves join requests until the future is dropped.
     pub async fn serve<H: JoinHandler>(&self, handler: Arc<H>) {
-        let places = Room::new(JOIN_LIMITS);
+        let budget = Room::new(JOIN_LIMITS);
         while let Some(incoming) = self.0.accept().await {
-            let Some((incoming, place)) = admit(incoming, &places) else {
+            let Some((incoming, reservation)) = admit(incoming, &budget) else {
                 continue;
             };
 
             let handler = handler.clone();
             wmall_tasks::spawn(async move {
                 let from = incoming.remote_address();
-                match tokio::time::timeout(CONNECTION_TIMEOUT, answer(incoming, &*handler)).await {
+                match tokio::time::timeout(
+                    CONNECTION_TIMEOUT,
+                    serve_connection(incoming, &*handler),
+                )
+                .await
+                {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => tracing::info!(%from, error, "join request failed"),
                     Err(_) => tracing::info!(
@@ -96,7 +101,7 @@ impl JoinServer {
                         "join request timed out"
                     ),
                 }
-                drop(place);
+                drop(reservation);
             });
         }
     }
@@ -114,8 +119,11 @@ fn server_config(identity: &Identity) -> Result<ServerConfig, TlsError> {
 }
 
 /// Completes the handshake, reads one join request and sends the handler's response.
-async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Result<(), String> {
-    let asking = async {
+async fn serve_connection<H: JoinHandler>(
+    incoming: quinn::Incoming,
+    handler: &H,
+) -> Result<(), String> {
+    let read_request = async {
         let connection = incoming.await.map_err(|e| e.to_string())?;
         let (send, mut receive) = connection.accept_bi().await.map_err(|e| e.to_string())?;
         let bytes = receive
@@ -126,9 +134,9 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
     };
 
     // Limit how long a peer that sends no request can occupy a connection slot.
-    let asked = tokio::time::timeout(REQUEST_TIMEOUT, asking).await;
+    let received = tokio::time::timeout(REQUEST_TIMEOUT, read_request).await;
     let (connection, mut send, bytes) =
-        asked.map_err(|_| "timed out waiting for the request".to_string())??;
+        received.map_err(|_| "timed out waiting for the request".to_string())??;
 
     let reply = match JoinRequest::decode(&bytes) {
         Ok(request) => handler.join(request).await,
@@ -185,23 +193,23 @@ pub enum JoinError {
     WrongCertificate(NodeName),
 }
 
-/// Exchanges a join token for a certificate and stores the identity in `folder`. The key is generated
+/// Exchanges a join token for a certificate and stores the identity in `directory`. The key is generated
 /// locally, once. An interrupted join retries with the same key, for which the token remains valid.
 pub async fn join(
-    folder: &std::path::Path,
+    directory: &std::path::Path,
     token: &JoinToken,
     name: &NodeName,
 ) -> Result<Identity, JoinError> {
-    if Identity::exists(folder) {
-        return Err(JoinError::HasIdentity(folder.display().to_string()));
+    if Identity::exists(directory) {
+        return Err(JoinError::HasIdentity(directory.display().to_string()));
     }
-    join_again(folder, token, name).await
+    join_again(directory, token, name).await
 }
 
 /// Like [`join`], but replaces the certificate of an identity that exists. The key is kept, and the old
 /// certificate may have expired. Nothing changes if the token is rejected.
 pub async fn join_again(
-    folder: &std::path::Path,
+    directory: &std::path::Path,
     token: &JoinToken,
     name: &NodeName,
 ) -> Result<Identity, JoinError> {
@@ -209,7 +217,7 @@ pub async fn join_again(
         return Err(JoinError::OtherName(bound.clone()));
     }
 
-    let key = match crate::identity::read(folder, KEY_FILE) {
+    let key = match crate::identity::read_pem_file(directory, KEY_FILE) {
         Ok(pem) => {
             KeyPair::from_pem(&String::from_utf8_lossy(&pem)).map_err(AuthorityError::from)?
         }
@@ -217,7 +225,7 @@ pub async fn join_again(
             if source.kind() == std::io::ErrorKind::NotFound =>
         {
             let key = KeyPair::generate().map_err(AuthorityError::from)?;
-            write_private(&folder.join(KEY_FILE), key.serialize_pem().as_bytes())?;
+            write_private(&directory.join(KEY_FILE), key.serialize_pem().as_bytes())?;
             key
         }
         Err(error) => return Err(error.into()),
@@ -229,7 +237,7 @@ pub async fn join_again(
         name: name.clone(),
         csr,
     };
-    let issued = ask(token, &request).await?;
+    let issued = request_certificate(token, &request).await?;
 
     if wmall_proto::ChunkId::of(&issued.ca).0 != token.ca {
         return Err(JoinError::WrongCertificate(name.clone()));
@@ -246,11 +254,11 @@ pub async fn join_again(
         );
     }
 
-    write_private(&folder.join(CA_FILE), pem(&issued.ca).as_bytes())?;
-    remove_if_exists(&folder.join(FORMER_FILE))?;
+    write_private(&directory.join(CA_FILE), pem(&issued.ca).as_bytes())?;
+    remove_if_exists(&directory.join(PREVIOUS_CERT_FILE))?;
     // Write the certificate last, because its presence marks the identity as complete.
-    write_chain(folder, CERT_FILE, &[&issued.certificate, &issued.issuer])?;
-    Ok(Identity::load(folder)?)
+    write_chain(directory, CERT_FILE, &[&issued.certificate, &issued.issuer])?;
+    Ok(Identity::load(directory)?)
 }
 
 /// Builds a certificate signing request (PKCS #10) for `key`. It has no subject, because the issuer decides
@@ -264,56 +272,62 @@ pub(crate) fn certificate_request(key: &KeyPair) -> Result<Vec<u8>, rcgen::Error
 
 /// Tries the metadata nodes in turn, continuing after any error, until one issues a certificate, the
 /// rejection is final or `JOIN_TIMEOUT` expires.
-async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertificate, JoinError> {
+async fn request_certificate(
+    token: &JoinToken,
+    request: &JoinRequest,
+) -> Result<IssuedCertificate, JoinError> {
     let sockets =
         Sockets::bind(SocketAddr::from(([0, 0, 0, 0], 0)), None).map_err(JoinError::Socket)?;
     let mut config = ClientConfig::new(tls::join_client(token.ca)?);
     config.transport_config(transport());
-    let asker = JoinClient {
+    let client = JoinClient {
         sockets,
         resolver: Resolver::default(),
         config,
     };
 
     let deadline = Instant::now() + JOIN_TIMEOUT;
-    let mut said = MemberErrors::default();
+    let mut all_errors = MemberErrors::default();
     while Instant::now() < deadline {
-        let mut words = MemberErrors::default();
+        let mut round_errors = MemberErrors::default();
         for member in &token.metadata {
-            match asker.ask_in_time(member, request).await {
+            match client.call_with_timeout(member, request).await {
                 Ok(issued) => {
-                    asker.sockets.close().await;
+                    client.sockets.close().await;
                     return Ok(issued);
                 }
                 Err(error) => {
                     // Only the leader validates tokens and names, whichever member responds.
                     if matches!(error.code, ErrorCode::BadToken | ErrorCode::AlreadyExists) {
-                        words.speaks_for_leader(&member.name);
+                        round_errors.set_forwarder(&member.name);
                     }
-                    words.record(&member.name, error);
+                    round_errors.record(&member.name, error);
                 }
             }
         }
 
-        if words.is_final(token.metadata.len()) || words.leader_refused() {
-            return Err(words.error().into());
+        if round_errors.is_final(token.metadata.len()) || round_errors.leader_refused() {
+            return Err(round_errors.error().into());
         }
 
-        said.take(words);
-        tokio::time::sleep(PAUSE).await;
+        all_errors.merge(round_errors);
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 
-    Err(join_timeout_error(&said).into())
+    Err(join_timeout_error(&all_errors).into())
 }
 
 /// Builds the error to return when `JOIN_TIMEOUT` expires.
-fn join_timeout_error(said: &MemberErrors) -> RpcError {
-    let error = said.error();
+fn join_timeout_error(errors: &MemberErrors) -> RpcError {
+    let error = errors.error();
     if !error.code.is_transient() {
         return error;
     }
 
-    let reason = format!("no metadata node accepted the token; {}", said.told());
+    let reason = format!(
+        "no metadata node accepted the token; {}",
+        errors.format_reasons()
+    );
     RpcError::new(ErrorCode::Unreachable, reason).hint(
         "check that the join ports of the metadata nodes are reachable from here, and that the clocks \
              are in sync",
@@ -328,8 +342,8 @@ struct JoinClient {
 }
 
 impl JoinClient {
-    async fn ask_in_time(&self, member: &JoinAddress, request: &JoinRequest) -> JoinReply {
-        match tokio::time::timeout(CONNECTION_TIMEOUT, self.ask(member, request)).await {
+    async fn call_with_timeout(&self, member: &JoinAddress, request: &JoinRequest) -> JoinReply {
+        match tokio::time::timeout(CONNECTION_TIMEOUT, self.call(member, request)).await {
             Ok(reply) => reply,
             Err(_) => {
                 let reason = format!("{} at {} did not respond", member.name, member.join);
@@ -338,7 +352,7 @@ impl JoinClient {
         }
     }
 
-    async fn ask(&self, member: &JoinAddress, request: &JoinRequest) -> JoinReply {
+    async fn call(&self, member: &JoinAddress, request: &JoinRequest) -> JoinReply {
         let failed = |e: &dyn std::fmt::Display| {
             RpcError::new(
                 ErrorCode::Unreachable,
@@ -348,13 +362,13 @@ impl JoinClient {
 
         let configure = |_| self.config.clone();
         let addresses = [member.join.clone()];
-        let places = (addresses.as_slice(), None);
+        let candidates = (addresses.as_slice(), None);
         let name = member.name.as_str();
         let dialling = dial(
             &self.resolver,
             &self.sockets,
             &configure,
-            places,
+            candidates,
             name,
             |_| Ok(()),
         );

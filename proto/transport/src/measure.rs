@@ -7,10 +7,10 @@ use wmall_proto::network::Path;
 
 /// Round-trip times that differ by no more than this count as equal, because busy machines add that
 /// much noise.
-pub(crate) const NOISE: Duration = Duration::from_millis(5);
+pub(crate) const ROUND_TRIP_NOISE: Duration = Duration::from_millis(5);
 
 /// Returns the shortest round trip of a connection, or zero on loopback.
-pub(crate) fn distance(connection: &Connection) -> Duration {
+pub(crate) fn min_round_trip(connection: &Connection) -> Duration {
     match connection
         .remote_address()
         .ip()
@@ -23,8 +23,8 @@ pub(crate) fn distance(connection: &Connection) -> Duration {
 }
 
 /// Returns the time that a message and its response need if they are lost a few times. It is zero within a site.
-pub(crate) fn allowance(connection: &Connection) -> Duration {
-    if distance(connection) < NOISE {
+pub(crate) fn retransmission_allowance(connection: &Connection) -> Duration {
+    if min_round_trip(connection) < ROUND_TRIP_NOISE {
         Duration::ZERO
     } else {
         5 * connection.rtt()
@@ -42,7 +42,7 @@ pub fn path_of(connection: &Connection) -> Path {
     };
 
     Path {
-        round_trip_us: distance(connection).as_micros() as u64,
+        round_trip_us: min_round_trip(connection).as_micros() as u64,
         recent_round_trip_us: stats.rtt.as_micros() as u64,
         loss_ppm: crate::congestion::recent_loss_ppm(connection),
         mtu: stats.current_mtu.saturating_add(headers),

@@ -17,7 +17,7 @@ struct MemberError {
 
 /// The priority of an error when errors are merged, from lowest to highest.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Weight {
+enum ErrorPriority {
     /// The member did not respond.
     Silence,
     /// A rejection that may have a cause local to the member.
@@ -33,7 +33,7 @@ enum Weight {
 /// The latest error from each member that was tried, in the order of first attempt.
 #[derive(Debug, Default)]
 pub(crate) struct MemberErrors {
-    words: Vec<MemberError>,
+    errors: Vec<MemberError>,
     /// Whether any attempt may have executed the request. Never reset, because a later error only describes a
     /// later attempt.
     uncertain: bool,
@@ -45,27 +45,27 @@ impl MemberErrors {
     /// Records a member's error. `Timeout` and `Unreachable` do not replace an error that the member actually
     /// returned.
     pub(crate) fn record(&mut self, node: &NodeName, error: RpcError) {
-        self.uncertain |= !did_nothing(error.code);
-        let Some(word) = self.words.iter_mut().find(|w| w.node == *node) else {
-            return self.words.push(MemberError {
+        self.uncertain |= !guarantees_no_effect(error.code);
+        let Some(recorded) = self.errors.iter_mut().find(|w| w.node == *node) else {
+            return self.errors.push(MemberError {
                 node: node.clone(),
                 error,
             });
         };
 
-        if !is_no_response(error.code) || is_no_response(word.error.code) {
-            word.error = error;
+        if !is_no_response(error.code) || is_no_response(recorded.error.code) {
+            recorded.error = error;
         }
     }
 
     /// Merges in the errors of a later round.
-    pub(crate) fn take(&mut self, later: Self) {
+    pub(crate) fn merge(&mut self, later: Self) {
         self.uncertain |= later.uncertain;
         self.forwarder = later.forwarder.or(self.forwarder.take());
         later
-            .words
+            .errors
             .into_iter()
-            .for_each(|word| self.record(&word.node, word.error));
+            .for_each(|entry| self.record(&entry.node, entry.error));
     }
 
     /// Returns whether a member may have executed the request, or may still do so.
@@ -75,12 +75,12 @@ impl MemberErrors {
 
     /// Returns the number of members that were tried.
     pub(crate) fn count(&self) -> usize {
-        self.words.len()
+        self.errors.len()
     }
 
     /// Returns a member's error code, or `None` if the member was not tried.
     pub(crate) fn code_of(&self, node: &NodeName) -> Option<ErrorCode> {
-        self.words
+        self.errors
             .iter()
             .find(|w| w.node == *node)
             .map(|w| w.error.code)
@@ -88,7 +88,7 @@ impl MemberErrors {
 
     /// Records that `node` forwards the request to the leader, so its error counts as the leader's
     /// error.
-    pub(crate) fn speaks_for_leader(&mut self, node: &NodeName) {
+    pub(crate) fn set_forwarder(&mut self, node: &NodeName) {
         self.forwarder = Some(node.clone());
     }
 
@@ -96,30 +96,32 @@ impl MemberErrors {
     /// to the leader.
     pub(crate) fn is_named_as_leader(&self, node: &NodeName) -> bool {
         self.forwarder.as_ref() == Some(node)
-            || self.words.iter().any(|w| {
+            || self.errors.iter().any(|w| {
                 w.error.code == ErrorCode::NotLeader && w.error.leader_name() == Some(node.as_str())
             })
     }
 
     /// Returns whether all `members` have returned a non-transient error.
     pub(crate) fn is_final(&self, members: usize) -> bool {
-        self.words.len() == members && self.words.iter().all(|w| !w.error.code.is_transient())
+        self.errors.len() == members && self.errors.iter().all(|w| !w.error.code.is_transient())
     }
 
     /// Returns whether the member that others name as the leader has returned a non-transient error.
     pub(crate) fn leader_refused(&self) -> bool {
-        self.words.iter().any(|w| self.weight(w) == Weight::Leaders)
+        self.errors
+            .iter()
+            .any(|w| self.priority(w) == ErrorPriority::Leaders)
     }
 
     /// Returns the merged error. It has the code and hint of the highest-priority error (the later one on a
     /// tie), and lists every member's reason.
     pub(crate) fn error(&self) -> RpcError {
-        match self.words.iter().max_by_key(|w| self.weight(w)) {
+        match self.errors.iter().max_by_key(|w| self.priority(w)) {
             None => RpcError::new(ErrorCode::Unreachable, "no metadata node is responding"),
-            Some(only) if self.words.len() == 1 => only.error.clone(),
-            Some(most) => RpcError {
-                reason: self.told(),
-                ..most.error.clone()
+            Some(only) if self.errors.len() == 1 => only.error.clone(),
+            Some(highest) => RpcError {
+                reason: self.format_reasons(),
+                ..highest.error.clone()
             },
         }
     }
@@ -128,18 +130,18 @@ impl MemberErrors {
     /// cluster's condition: no quorum, or unreachable.
     pub(crate) fn deadline_error(&self) -> RpcError {
         let error = self.error();
-        let because = |state: &str| match self.words.is_empty() {
+        let with_reasons = |state: &str| match self.errors.is_empty() {
             true => state.to_string(),
-            false => format!("{state}; {}", self.told()),
+            false => format!("{state}; {}", self.format_reasons()),
         };
 
         match error.code {
             ErrorCode::NotLeader => {
-                RpcError::new(ErrorCode::NoQuorum, because("the metadata nodes have no leader"))
+                RpcError::new(ErrorCode::NoQuorum, with_reasons("the metadata nodes have no leader"))
                     .hint("check that a majority of the metadata nodes is up")
             }
             code if is_no_response(code) => {
-                RpcError::new(ErrorCode::Unreachable, because("no metadata node is responding"))
+                RpcError::new(ErrorCode::Unreachable, with_reasons("no metadata node is responding"))
                     .hint("check the addresses in the configuration, that the metadata nodes are up, and that no firewall blocks UDP")
             }
             _ => error,
@@ -147,13 +149,16 @@ impl MemberErrors {
     }
 
     /// Formats all members' reasons on one line, grouping members with the same reason.
-    pub(crate) fn told(&self) -> String {
-        let mut told: Vec<(String, &str)> = Vec::new();
-        for MemberError { node, error, .. } in &self.words {
-            if let Some((names, _)) = told.iter_mut().find(|(_, reason)| *reason == error.reason) {
+    pub(crate) fn format_reasons(&self) -> String {
+        let mut groups: Vec<(String, &str)> = Vec::new();
+        for MemberError { node, error, .. } in &self.errors {
+            if let Some((names, _)) = groups
+                .iter_mut()
+                .find(|(_, reason)| *reason == error.reason)
+            {
                 *names = format!("{names}, {node}");
             } else {
-                told.push((node.to_string(), error.reason.as_str()));
+                groups.push((node.to_string(), error.reason.as_str()));
             }
         }
 
@@ -163,22 +168,22 @@ impl MemberErrors {
                 true => reason.to_string(),
                 false => format!("{names}: {reason}"),
             };
-        told.into_iter().map(line).collect::<Vec<_>>().join("; ")
+        groups.into_iter().map(line).collect::<Vec<_>>().join("; ")
     }
 
-    fn weight(&self, word: &MemberError) -> Weight {
-        match word.error.code {
-            code if is_no_response(code) => Weight::Silence,
-            ErrorCode::Busy => Weight::Full,
-            code if code.is_transient() => Weight::Passing,
-            _ if self.is_named_as_leader(&word.node) => Weight::Leaders,
-            _ => Weight::Refusal,
+    fn priority(&self, entry: &MemberError) -> ErrorPriority {
+        match entry.error.code {
+            code if is_no_response(code) => ErrorPriority::Silence,
+            ErrorCode::Busy => ErrorPriority::Full,
+            code if code.is_transient() => ErrorPriority::Passing,
+            _ if self.is_named_as_leader(&entry.node) => ErrorPriority::Leaders,
+            _ => ErrorPriority::Refusal,
         }
     }
 }
 
 /// Returns whether this error code guarantees that the member has not executed the request and never will.
-fn did_nothing(code: ErrorCode) -> bool {
+fn guarantees_no_effect(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NotLeader | ErrorCode::Busy | ErrorCode::Denied
@@ -194,12 +199,12 @@ mod tests {
     use super::*;
 
     /// Records the given errors for metadata-1, metadata-2 and so on.
-    fn said(words: &[(ErrorCode, &str, &str)]) -> MemberErrors {
-        let mut said = MemberErrors::default();
-        for (member, (code, reason, hint)) in words.iter().enumerate() {
-            said.record(&name(member), RpcError::new(*code, *reason).hint(*hint));
+    fn member_errors(responses: &[(ErrorCode, &str, &str)]) -> MemberErrors {
+        let mut errors = MemberErrors::default();
+        for (member, (code, reason, hint)) in responses.iter().enumerate() {
+            errors.record(&name(member), RpcError::new(*code, *reason).hint(*hint));
         }
-        said
+        errors
     }
 
     fn name(member: usize) -> NodeName {
@@ -210,11 +215,12 @@ mod tests {
         RpcError::new(code, reason).hint(hint)
     }
 
-    const SILENT: (ErrorCode, &str, &str) = (ErrorCode::Unreachable, "no answer within 1.5 s", "");
-    const LATE: (ErrorCode, &str, &str) = (ErrorCode::Timeout, "did not answer in time", "");
+    const UNREACHABLE: (ErrorCode, &str, &str) =
+        (ErrorCode::Unreachable, "no answer within 1.5 s", "");
+    const TIMED_OUT: (ErrorCode, &str, &str) = (ErrorCode::Timeout, "did not answer in time", "");
     const DENIED: (ErrorCode, &str, &str) = (ErrorCode::Denied, "not valid yet", "the clocks");
-    const FOLLOWS: (ErrorCode, &str, &str) = (ErrorCode::NotLeader, "does not lead", "metadata-1");
-    const ASTRAY: (ErrorCode, &str, &str) = (ErrorCode::NotLeader, "does not lead", "");
+    const REDIRECT: (ErrorCode, &str, &str) = (ErrorCode::NotLeader, "does not lead", "metadata-1");
+    const NO_LEADER: (ErrorCode, &str, &str) = (ErrorCode::NotLeader, "does not lead", "");
 
     #[test]
     fn highest_priority_error_wins_and_all_members_are_listed() {
@@ -222,47 +228,50 @@ mod tests {
         // All members reject the request.
         let all = "metadata-1, metadata-2, metadata-3: not valid yet";
         assert_eq!(
-            said(&[DENIED; 3]).error(),
+            member_errors(&[DENIED; 3]).error(),
             error(E::Denied, all, "the clocks")
         );
 
         // An error that a member returned outranks a missing response, in any position.
         let first = "metadata-1: not valid yet; metadata-2, metadata-3: no answer within 1.5 s";
         assert_eq!(
-            said(&[DENIED, SILENT, SILENT]).error(),
+            member_errors(&[DENIED, UNREACHABLE, UNREACHABLE]).error(),
             error(E::Denied, first, "the clocks")
         );
 
         let last = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time; \
                     metadata-3: not valid yet";
         assert_eq!(
-            said(&[SILENT, LATE, DENIED]).error(),
+            member_errors(&[UNREACHABLE, TIMED_OUT, DENIED]).error(),
             error(E::Denied, last, "the clocks")
         );
 
         // One member's rejection does not hide that the others have no leader.
-        let astray = "metadata-1: not valid yet; metadata-2: does not lead; metadata-3: no answer within 1.5 s";
+        let leaderless = "metadata-1: not valid yet; metadata-2: does not lead; metadata-3: no answer within 1.5 s";
         assert_eq!(
-            said(&[DENIED, ASTRAY, SILENT]).error(),
-            error(E::NotLeader, astray, "")
+            member_errors(&[DENIED, NO_LEADER, UNREACHABLE]).error(),
+            error(E::NotLeader, leaderless, "")
         );
 
         // The leader's error has the highest priority.
         let leads = "metadata-1: not valid yet; metadata-2, metadata-3: does not lead";
         assert_eq!(
-            said(&[DENIED, FOLLOWS, FOLLOWS]).error(),
+            member_errors(&[DENIED, REDIRECT, REDIRECT]).error(),
             error(E::Denied, leads, "the clocks")
         );
 
         // On a tie, the later error wins.
         let late = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time";
-        assert_eq!(said(&[SILENT, LATE]).error(), error(E::Timeout, late, ""));
+        assert_eq!(
+            member_errors(&[UNREACHABLE, TIMED_OUT]).error(),
+            error(E::Timeout, late, "")
+        );
     }
 
     #[test]
     fn single_error_is_unchanged_and_none_means_unreachable() {
         assert_eq!(
-            said(&[DENIED]).error(),
+            member_errors(&[DENIED]).error(),
             error(ErrorCode::Denied, "not valid yet", "the clocks")
         );
         assert_eq!(
@@ -272,11 +281,14 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_that_names_its_member_is_not_named_twice() {
+    fn member_name_is_not_repeated_in_reason() {
         let at = |reason| (ErrorCode::Unreachable, reason, "");
         let one = "metadata-1 at 10.0.0.1:7001: gone";
         let two = "metadata-2 at 10.0.0.2:7001: gone";
-        assert_eq!(said(&[at(one), at(two)]).told(), format!("{one}; {two}"));
+        assert_eq!(
+            member_errors(&[at(one), at(two)]).format_reasons(),
+            format!("{one}; {two}")
+        );
     }
 
     #[test]
@@ -284,7 +296,7 @@ mod tests {
         let majority = "check that a majority of the metadata nodes is up";
         let expected = "the metadata nodes have no leader; metadata-1: no answer within 1.5 s; metadata-2: does not lead";
         assert_eq!(
-            said(&[SILENT, ASTRAY]).deadline_error(),
+            member_errors(&[UNREACHABLE, NO_LEADER]).deadline_error(),
             error(ErrorCode::NoQuorum, expected, majority)
         );
 
@@ -292,7 +304,7 @@ mod tests {
         let expected =
             "no metadata node is responding; metadata-1, metadata-2: no answer within 1.5 s";
         assert_eq!(
-            said(&[SILENT, SILENT]).deadline_error(),
+            member_errors(&[UNREACHABLE, UNREACHABLE]).deadline_error(),
             error(ErrorCode::Unreachable, expected, addresses)
         );
 
@@ -304,54 +316,59 @@ mod tests {
 
         let expected = "metadata-1: not valid yet; metadata-2: no answer within 1.5 s";
         assert_eq!(
-            said(&[DENIED, SILENT]).deadline_error(),
+            member_errors(&[DENIED, UNREACHABLE]).deadline_error(),
             error(ErrorCode::Denied, expected, "the clocks")
         );
     }
 
     #[test]
     fn error_is_final_only_when_all_members_reject() {
-        assert!(said(&[DENIED; 3]).is_final(3));
-        assert!(!said(&[DENIED; 2]).is_final(3));
-        for other in [SILENT, LATE, FOLLOWS, ASTRAY] {
-            assert!(!said(&[DENIED, DENIED, other]).is_final(3), "{other:?}");
+        assert!(member_errors(&[DENIED; 3]).is_final(3));
+        assert!(!member_errors(&[DENIED; 2]).is_final(3));
+        for other in [UNREACHABLE, TIMED_OUT, REDIRECT, NO_LEADER] {
+            assert!(
+                !member_errors(&[DENIED, DENIED, other]).is_final(3),
+                "{other:?}"
+            );
         }
 
-        assert!(said(&[DENIED, SILENT, FOLLOWS]).leader_refused());
-        assert!(!said(&[DENIED, SILENT, ASTRAY]).leader_refused());
-        assert!(!said(&[SILENT, FOLLOWS, FOLLOWS]).leader_refused());
+        assert!(member_errors(&[DENIED, UNREACHABLE, REDIRECT]).leader_refused());
+        assert!(!member_errors(&[DENIED, UNREACHABLE, NO_LEADER]).leader_refused());
+        assert!(!member_errors(&[UNREACHABLE, REDIRECT, REDIRECT]).leader_refused());
     }
 
     #[test]
     fn later_errors_replace_earlier_ones_except_timeouts() {
-        let mut words = said(&[DENIED, ASTRAY, SILENT]);
-        words.take(said(&[SILENT, DENIED, LATE]));
+        let mut errors = member_errors(&[DENIED, NO_LEADER, UNREACHABLE]);
+        errors.merge(member_errors(&[UNREACHABLE, DENIED, TIMED_OUT]));
 
         let expected = "metadata-1, metadata-2: not valid yet; metadata-3: did not answer in time";
         assert_eq!(
-            words.error(),
+            errors.error(),
             error(ErrorCode::Denied, expected, "the clocks")
         );
-        assert_eq!(words.count(), 3);
-        assert_eq!(words.code_of(&name(2)), Some(ErrorCode::Timeout));
-        assert_eq!(words.code_of(&name(3)), None);
+        assert_eq!(errors.count(), 3);
+        assert_eq!(errors.code_of(&name(2)), Some(ErrorCode::Timeout));
+        assert_eq!(errors.code_of(&name(3)), None);
     }
 
     #[test]
-    fn a_request_that_may_have_had_an_effect_stays_such_whatever_is_said_later() {
-        assert!(!said(&[FOLLOWS, DENIED, ASTRAY]).is_uncertain());
-        assert!(said(&[FOLLOWS, LATE]).is_uncertain());
+    fn later_errors_do_not_clear_uncertainty() {
+        assert!(!member_errors(&[REDIRECT, DENIED, NO_LEADER]).is_uncertain());
+        assert!(member_errors(&[REDIRECT, TIMED_OUT]).is_uncertain());
 
-        for words in [[LATE, FOLLOWS], [FOLLOWS, LATE]] {
-            let mut of_one = MemberErrors::default();
-            let record = |said: &mut MemberErrors, (code, reason, hint)| {
-                said.record(&name(0), error(code, reason, hint))
+        for words in [[TIMED_OUT, REDIRECT], [REDIRECT, TIMED_OUT]] {
+            let mut single_member = MemberErrors::default();
+            let record = |errors: &mut MemberErrors, (code, reason, hint)| {
+                errors.record(&name(0), error(code, reason, hint))
             };
-            words.into_iter().for_each(|word| record(&mut of_one, word));
-            assert!(of_one.is_uncertain(), "{words:?}");
+            words
+                .into_iter()
+                .for_each(|response| record(&mut single_member, response));
+            assert!(single_member.is_uncertain(), "{words:?}");
 
-            let mut both = said(&[FOLLOWS]);
-            both.take(of_one);
+            let mut both = member_errors(&[REDIRECT]);
+            both.merge(single_member);
             assert!(both.is_uncertain(), "{words:?}");
         }
     }

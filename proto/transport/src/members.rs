@@ -31,15 +31,15 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(800);
 /// Interval at which a caller retries a direct call to the nearest member, if it has been using a
 /// distant member or a forwarding follower.
-const REROUTE_EVERY: Duration = Duration::from_secs(10);
-/// Replaces `REROUTE_EVERY` after a member has kept a call waiting, as a deposed leader does.
+const REROUTE_INTERVAL: Duration = Duration::from_secs(10);
+/// Replaces `REROUTE_INTERVAL` after a member has kept a call waiting, as a deposed leader does.
 const REROUTE_AFTER_DELAY: Duration = Duration::from_secs(120);
 
 /// How calls reach the leader.
 #[derive(Default)]
 struct Routing {
     /// The follower that forwards calls to the leader, if any.
-    through: Option<NodeName>,
+    forwarder: Option<NodeName>,
     /// When to try the nearest member again.
     expires: Option<Instant>,
 }
@@ -50,13 +50,16 @@ struct KnownMembers {
     /// The known members, followed by the seeds that were added as a fallback.
     targets: Vec<Target>,
     /// Number of leading entries in `targets` that are known members.
-    members: usize,
+    member_count: usize,
 }
 
 impl KnownMembers {
     fn new(targets: Vec<Target>) -> Self {
         let members = targets.len();
-        Self { targets, members }
+        Self {
+            targets,
+            member_count: members,
+        }
     }
 }
 
@@ -70,7 +73,7 @@ pub struct Members {
     leader: Mutex<Option<NodeName>>,
     routing: Mutex<Routing>,
     /// Round-robin counter for calls that any member can serve.
-    next: AtomicUsize,
+    round_robin: AtomicUsize,
 }
 
 /// An error, together with whether the request may have taken effect anyway.
@@ -107,7 +110,7 @@ impl Members {
             known,
             leader,
             routing: Mutex::default(),
-            next,
+            round_robin: next,
         }
     }
 
@@ -120,7 +123,7 @@ impl Members {
     }
 
     fn route_at(&self, member: &Target) -> Route {
-        if self.routing().through.as_ref() == Some(&member.node) {
+        if self.routing().forwarder.as_ref() == Some(&member.node) {
             Route::ToLeader
         } else {
             Route::Direct
@@ -128,20 +131,20 @@ impl Members {
     }
 
     /// Calls one member. A forwarded call gets extra time for the hop to the leader.
-    async fn ask(
+    async fn call_member(
         &self,
         route: Route,
         member: &Target,
         request: &Request,
         timeout: Duration,
     ) -> Result<Reply, RpcError> {
-        let onwards = match route {
+        let forwarding_time = match route {
             Route::ToLeader => self.endpoint.allowance(&self.known().targets),
             Route::Direct => Duration::ZERO,
         };
 
         self.endpoint
-            .open_by(route, member, request, timeout + onwards)
+            .open_with_route(route, member, request, timeout + forwarding_time)
             .await?
             .finish()
             .await
@@ -156,7 +159,7 @@ impl Members {
     ) -> Vec<usize> {
         let numbered = Vec::from_iter(indexes.iter().map(|&at| (at, &members[at])));
         let sorting = self.endpoint.nearest_first(numbered, |(_, member)| *member);
-        let sorted = tokio::time::timeout(left(deadline) / 2, sorting).await;
+        let sorted = tokio::time::timeout(time_left(deadline) / 2, sorting).await;
         sorted.map_or(indexes, |sorted| {
             sorted.into_iter().map(|(at, _)| at).collect()
         })
@@ -164,15 +167,20 @@ impl Members {
 
     /// Returns the index of the member that a round tries first: the last known leader, or the
     /// nearest member if the route has expired or the leader is not connected.
-    async fn first(&self, members: &[Target], request: &Request, deadline: Instant) -> usize {
+    async fn choose_first_member(
+        &self,
+        members: &[Target],
+        request: &Request,
+        deadline: Instant,
+    ) -> usize {
         let last = index_or_first(members, self.leader().as_ref());
 
         // A near member that is cut off from the leader would serve an outdated map without an error.
         let is_due = |at: Instant| Instant::now() >= at && request.kind() != CallKind::GetTopology;
         if self.routing().expires.is_none_or(is_due) {
             *self.routing() = Routing {
-                through: None,
-                expires: Some(Instant::now() + REROUTE_EVERY),
+                forwarder: None,
+                expires: Some(Instant::now() + REROUTE_INTERVAL),
             };
         } else if self.endpoint.pool.distance(&members[last]).is_some() {
             return last;
@@ -242,19 +250,19 @@ impl Members {
 
         let known = Arc::make_mut(&mut known);
         match known.targets.iter_mut().find(|m| m.node == target.node) {
-            Some(there) => *there = target,
+            Some(existing) => *existing = target,
             None => {
-                known.targets.insert(known.members, target);
-                known.members += 1;
+                known.targets.insert(known.member_count, target);
+                known.member_count += 1;
             }
         }
     }
 
     /// Adds the missing seeds to the targets, after the known members have failed to serve a call.
-    fn fall_back(&self, said: &MemberErrors) {
+    fn add_fallback_seeds(&self, errors: &MemberErrors) {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         // If all members rejected the call, trying more nodes would not help.
-        if said.is_final(known.targets.len()) {
+        if errors.is_final(known.targets.len()) {
             return;
         }
 
@@ -274,10 +282,10 @@ impl Members {
     /// Like `call`, for a response that has a body. `timeout` covers all members together, up to the response
     /// header.
     pub async fn open(&self, request: &Request, timeout: Duration) -> Result<Reply, RpcError> {
-        match self.round(request, Instant::now() + timeout).await {
+        match self.run_round(request, Instant::now() + timeout).await {
             Ok(reply) => Ok(reply),
             Err(RoundError::Verdict(error, _)) => Err(error),
-            Err(RoundError::Each(said)) => Err(said.error()),
+            Err(RoundError::Each(errors)) => Err(errors.error()),
         }
     }
 
@@ -292,7 +300,7 @@ impl Members {
         let member = &known.targets[at];
 
         let answer = self
-            .ask(self.route_at(member), member, request, timeout)
+            .call_member(self.route_at(member), member, request, timeout)
             .await
             .map(|reply| reply.response);
         answer.inspect_err(|error| self.skip_if_timed_out(error, at, &known.targets))
@@ -328,24 +336,24 @@ impl Members {
     /// succeeds; otherwise the failures are logged.
     pub async fn call_each(&self, request: &Request) -> Result<Vec<Response>, RpcError> {
         let known = self.known();
-        let members = &known.targets[..known.members];
+        let members = &known.targets[..known.member_count];
 
         let mut answers = Vec::with_capacity(members.len());
-        let mut said = MemberErrors::default();
+        let mut errors = MemberErrors::default();
         for member in members.iter() {
             match self.endpoint.call(member, request, CALL_TIMEOUT / 4).await {
                 Ok(answer) => answers.push(answer),
-                Err(error) => said.record(&member.node, error),
+                Err(error) => errors.record(&member.node, error),
             }
         }
 
         if answers.is_empty() {
-            return Err(said.error());
+            return Err(errors.error());
         }
-        if said.count() > 0 {
+        if errors.count() > 0 {
             tracing::warn!(
                 name: "some_metadata_nodes_have_no_answer",
-                error = %said.told(),
+                error = %errors.format_reasons(),
                 "the call failed on some metadata nodes"
             );
         }
@@ -372,34 +380,36 @@ impl Members {
         deadline: Instant,
     ) -> Result<Response, Refused> {
         let mut pause = FIRST_PAUSE;
-        let mut said = MemberErrors::default();
+        let mut all_errors = MemberErrors::default();
 
         loop {
             match self
-                .round(request, deadline.min(Instant::now() + CALL_TIMEOUT))
+                .run_round(request, deadline.min(Instant::now() + CALL_TIMEOUT))
                 .await
             {
                 Ok(reply) => return Ok(reply.response),
-                Err(RoundError::Verdict(error, words)) => {
-                    let may_have_effect = said.is_uncertain() || words.is_uncertain();
+                Err(RoundError::Verdict(error, round_errors)) => {
+                    let may_have_effect = all_errors.is_uncertain() || round_errors.is_uncertain();
                     return Err(Refused {
                         error,
                         may_have_effect,
                     });
                 }
-                Err(RoundError::Each(words)) if words.is_final(self.known().targets.len()) => {
-                    let may_have_effect = said.is_uncertain() || words.is_uncertain();
+                Err(RoundError::Each(round_errors))
+                    if round_errors.is_final(self.known().targets.len()) =>
+                {
+                    let may_have_effect = all_errors.is_uncertain() || round_errors.is_uncertain();
                     return Err(Refused {
-                        error: words.error(),
+                        error: round_errors.error(),
                         may_have_effect,
                     });
                 }
-                Err(RoundError::Each(words)) => said.take(words),
+                Err(RoundError::Each(round_errors)) => all_errors.merge(round_errors),
             }
 
-            if left(deadline) <= pause {
+            if time_left(deadline) <= pause {
                 return Err(Refused {
-                    error: said.deadline_error(),
+                    error: all_errors.deadline_error(),
                     may_have_effect: true,
                 });
             }
@@ -415,7 +425,8 @@ impl Members {
         request: &Request,
         timeout: Duration,
     ) -> Result<Response, RpcError> {
-        self.around(request, timeout, ErrorCode::is_own_view).await
+        self.call_in_turn(request, timeout, ErrorCode::is_own_view)
+            .await
     }
 
     /// Like `call_any`, but tries the next member after every error. For requests that any member can serve
@@ -425,23 +436,23 @@ impl Members {
         request: &Request,
         timeout: Duration,
     ) -> Result<Response, RpcError> {
-        self.around(request, timeout, |_| true).await
+        self.call_in_turn(request, timeout, |_| true).await
     }
 
     /// Tries the members, nearest first, and then the fallback seeds. Stops at a response, or at an
-    /// error for which `moves_on` returns false.
-    async fn around(
+    /// error for which `should_try_next` returns false.
+    async fn call_in_turn(
         &self,
         request: &Request,
         timeout: Duration,
-        moves_on: fn(ErrorCode) -> bool,
+        should_try_next: fn(ErrorCode) -> bool,
     ) -> Result<Response, RpcError> {
         let known = self.known();
-        let (members, seeds) = known.targets.split_at(known.members);
-        let first = self.next.fetch_add(1, Ordering::Relaxed) % members.len();
+        let (members, seeds) = known.targets.split_at(known.member_count);
+        let first = self.round_robin.fetch_add(1, Ordering::Relaxed) % members.len();
         let deadline = Instant::now() + timeout;
         let count = known.targets.len();
-        let mut said = MemberErrors::default();
+        let mut errors = MemberErrors::default();
 
         let order = self
             .nearest_first(
@@ -455,30 +466,33 @@ impl Members {
         for (i, member) in order.into_iter().enumerate() {
             // Split the remaining time among the members not yet tried, so that an unresponsive one uses only
             // its share.
-            let share = left(deadline) / (count - i) as u32;
+            let share = time_left(deadline) / (count - i) as u32;
             match self.endpoint.call(member, request, share).await {
-                Err(error) if moves_on(error.code) => said.record(&member.node, error),
+                Err(error) if should_try_next(error.code) => errors.record(&member.node, error),
                 answer => return answer,
             }
         }
 
-        self.fall_back(&said);
-        Err(said.error())
+        self.add_fallback_seeds(&errors);
+        Err(errors.error())
     }
 
     /// Makes one pass over the members to reach the leader, following leader hints. Remembers the
     /// member that serves the call.
-    async fn round(&self, request: &Request, deadline: Instant) -> Result<Reply, RoundError> {
+    async fn run_round(&self, request: &Request, deadline: Instant) -> Result<Reply, RoundError> {
         let mut members = self.known().targets.clone();
-        let mut said = MemberErrors::default();
-        let mut again = false;
-        let mut next = Some(self.first(&members, request, deadline).await);
+        let mut errors = MemberErrors::default();
+        let mut has_retried_hint = false;
+        let mut next = Some(self.choose_first_member(&members, request, deadline).await);
         // The follower that is asked a second time, to forward the call.
         let mut forwarder = None;
 
         while let Some(at) = next {
-            let time = share(left(deadline), members.len().saturating_sub(said.count()));
-            if time.is_zero() {
+            let timeout = member_timeout(
+                time_left(deadline),
+                members.len().saturating_sub(errors.count()),
+            );
+            if timeout.is_zero() {
                 break;
             }
 
@@ -488,25 +502,25 @@ impl Members {
             } else {
                 self.route_at(&member)
             };
-            let answer = self.ask(route, &member, request, time).await;
+            let answer = self.call_member(route, &member, request, timeout).await;
             if !answer.as_ref().is_err_and(|error| error.code.is_own_view()) {
                 *self.leader() = Some(member.node.clone());
                 if forwarder == Some(at) {
-                    self.routing().through = Some(member.node.clone());
+                    self.routing().forwarder = Some(member.node.clone());
                 }
             }
 
             let error = match answer {
                 Ok(reply) => return Ok(reply),
                 Err(error) if !error.code.is_own_view() => {
-                    return Err(RoundError::Verdict(error, said));
+                    return Err(RoundError::Verdict(error, errors));
                 }
                 Err(error) => error,
             };
 
             self.skip_if_timed_out(&error, at, &members);
             if route == Route::ToLeader {
-                said.speaks_for_leader(&member.node);
+                errors.set_forwarder(&member.node);
             } else if matches!(error.code, ErrorCode::Timeout | ErrorCode::NoQuorum) {
                 self.routing().expires = Some(Instant::now() + REROUTE_AFTER_DELAY);
             }
@@ -517,13 +531,14 @@ impl Members {
 
             // Stop if the leader is busy, because no other member can serve the call. A member counts as the
             // leader if another member has named it.
-            let full = error.code == ErrorCode::Busy && said.is_named_as_leader(&member.node);
+            let is_leader_busy =
+                error.code == ErrorCode::Busy && errors.is_named_as_leader(&member.node);
             let hinted = members
                 .iter()
                 .position(|m| Some(m.node.as_str()) == error.leader_name());
-            said.record(&member.node, error);
+            errors.record(&member.node, error);
 
-            let code_of = |to: usize| said.code_of(&members[to].node);
+            let code_of = |to: usize| errors.code_of(&members[to].node);
             let lacks_leader = |to: usize| {
                 matches!(
                     code_of(to),
@@ -537,15 +552,15 @@ impl Members {
             };
 
             next = match hinted {
-                _ if full => None,
+                _ if is_leader_busy => None,
                 Some(to) if code_of(to) == Some(ErrorCode::Busy) => None,
                 // The hinted leader is distant or unreachable, so ask this follower to forward the
                 // call.
                 Some(to) if route == Route::Direct && is_distant(to) => Some(*forwarder.insert(at)),
                 Some(to) if code_of(to).is_none() => Some(to),
                 // The hinted member was not the leader when it was tried, but may be by now. Retry it once.
-                Some(to) if to != at && !again && lacks_leader(to) => {
-                    again = true;
+                Some(to) if to != at && !has_retried_hint && lacks_leader(to) => {
+                    has_retried_hint = true;
                     Some(to)
                 }
                 _ => {
@@ -568,8 +583,8 @@ impl Members {
             };
         }
 
-        self.fall_back(&said);
-        Err(RoundError::Each(said))
+        self.add_fallback_seeds(&errors);
+        Err(RoundError::Each(errors))
     }
 }
 
@@ -587,14 +602,14 @@ fn index_or_first(members: &[Target], name: Option<&NodeName>) -> usize {
         .unwrap_or(0)
 }
 
-fn left(deadline: Instant) -> Duration {
+fn time_left(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now())
 }
 
-/// Returns one member's share of the remaining time. `unasked` is the number of members still to
+/// Returns one member's share of the remaining time. `untried` is the number of members still to
 /// try, including this one.
-fn share(left: Duration, unasked: usize) -> Duration {
-    if unasked > 1 {
+fn member_timeout(left: Duration, untried: usize) -> Duration {
+    if untried > 1 {
         left - left / RESERVED_TIME_DIVISOR
     } else {
         left

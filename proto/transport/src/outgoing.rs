@@ -11,19 +11,19 @@ use wmall_traces::{Carried, Frame};
 
 use crate::body::Body;
 use crate::endpoint::Endpoint;
-use crate::measure::allowance;
+use crate::measure::retransmission_allowance;
 use crate::pool::connection_error;
 use crate::progress::{self, Meter};
 use crate::stream::{RecvStream, SendStream, StreamError};
 use crate::target::Target;
-use crate::tls::version;
+use crate::tls::negotiated_version;
 
 /// Minimum time allowed for connecting to another machine, even if the call's timeout is shorter.
-const MIN_DIAL: Duration = Duration::from_secs(1);
+const MIN_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The slowest rate at which a peer may claim to receive and relay a request.
 const MIN_BYTES_PER_SECOND: f64 = 4096.0;
 /// How long a metadata node may claim to wait for replication, such as that of a snapshot to a new member.
-const MAX_REPLICATION: Duration = Duration::from_secs(6 * 3600);
+const MAX_REPLICATION_WAIT: Duration = Duration::from_secs(6 * 3600);
 
 /// Which node serves a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub(crate) enum Route {
 pub struct Call {
     target: Target,
     send: SendStream,
-    awaited: Awaited,
+    awaited: PendingResponse,
     round_trip: Duration,
     /// The call's trace span, which ends with the call.
     _span: Span,
@@ -88,11 +88,12 @@ impl Endpoint {
         request: &Request,
         timeout: Duration,
     ) -> Result<Call, RpcError> {
-        self.open_by(Route::Direct, target, request, timeout).await
+        self.open_with_route(Route::Direct, target, request, timeout)
+            .await
     }
 
     /// Like `open`, but `route` can ask a follower to forward the call to its leader.
-    pub(crate) async fn open_by(
+    pub(crate) async fn open_with_route(
         &self,
         route: Route,
         target: &Target,
@@ -120,34 +121,34 @@ impl Endpoint {
         let limit = if target.address.is_loopback() {
             timeout
         } else {
-            timeout.max(MIN_DIAL)
+            timeout.max(MIN_DIAL_TIMEOUT)
         };
         let (connection, (send, receive)) = tokio::time::timeout(limit, opening)
             .await
-            .map_err(|_| late(target))??;
+            .map_err(|_| timeout_error(target))??;
 
         let mut frame = codec::encode_frame(request);
         if let Some(trace) = Carried::by(&span)
-            && version(&connection) >= 2
+            && negotiated_version(&connection) >= 2
         {
             frame = [&codec::TRACED[..], &trace.to_bytes(), &frame].concat();
         }
-        if route == Route::ToLeader && version(&connection) >= 3 {
+        if route == Route::ToLeader && negotiated_version(&connection) >= 3 {
             frame = [&codec::FORWARD[..], &frame].concat();
         }
 
-        let timeout = timeout + allowance(&connection);
-        let waits_for_raft = if target.role == Role::Metadata {
-            MAX_REPLICATION
+        let timeout = timeout + retransmission_allowance(&connection);
+        let replication_wait = if target.role == Role::Metadata {
+            MAX_REPLICATION_WAIT
         } else {
             Duration::ZERO
         };
-        let awaited = Awaited {
+        let awaited = PendingResponse {
             receive,
             prefix: Vec::new(),
             timeout,
             deadline: started + timeout,
-            trusted_until: started + timeout + waits_for_raft,
+            trusted_until: started + timeout + replication_wait,
         };
 
         let mut call = Call {
@@ -164,7 +165,7 @@ impl Endpoint {
 }
 
 /// The receiving side of a call, until the response header starts to arrive.
-struct Awaited {
+struct PendingResponse {
     receive: RecvStream,
     /// The bytes of a length prefix that have arrived.
     prefix: Vec<u8>,
@@ -175,13 +176,13 @@ struct Awaited {
     trusted_until: Instant,
 }
 
-impl Awaited {
+impl PendingResponse {
     /// Follows the peer's progress reports, and returns the length prefix of the response. Cancel-safe.
-    async fn prefix(&mut self, target: &Target) -> Result<[u8; 4], RpcError> {
+    async fn read_length_prefix(&mut self, target: &Target) -> Result<[u8; 4], RpcError> {
         loop {
             match self.prefix.first_chunk() {
                 Some(&codec::PROGRESS) if Instant::now() >= self.trusted_until => {
-                    return Err(late(target));
+                    return Err(timeout_error(target));
                 }
                 Some(&codec::PROGRESS) => {
                     self.prefix.clear();
@@ -195,7 +196,7 @@ impl Awaited {
             let reading = read_part(&mut self.receive, 4 - self.prefix.len(), target);
             let part = tokio::time::timeout_at(self.deadline.into(), reading)
                 .await
-                .map_err(|_| late(target))??;
+                .map_err(|_| timeout_error(target))??;
             self.prefix.extend_from_slice(&part);
         }
     }
@@ -227,12 +228,12 @@ impl Call {
         let written = tokio::select! {
             biased;
             written = &mut writing => written,
-            prefix = awaited.prefix(target) => {
+            prefix = awaited.read_length_prefix(target) => {
                 prefix?;
-                tokio::time::timeout(awaited.timeout, writing).await.map_err(|_| late(target))?
+                tokio::time::timeout(awaited.timeout, writing).await.map_err(|_| timeout_error(target))?
             }
         };
-        written.map_err(|e| broken(target, &e))
+        written.map_err(|e| stream_error(target, &e))
     }
 
     /// Ends the request body and waits for the response.
@@ -247,8 +248,8 @@ impl Call {
             ..
         } = self;
 
-        let length = codec::check_frame_length(awaited.prefix(&target).await?)
-            .map_err(|e| malformed(&target, &e))?;
+        let length = codec::check_frame_length(awaited.read_length_prefix(&target).await?)
+            .map_err(|e| malformed_response_error(&target, &e))?;
         let reading = async {
             let mut bytes = Vec::with_capacity(length);
             let mut meter = Meter::default();
@@ -258,12 +259,12 @@ impl Call {
                 bytes.extend_from_slice(&part);
             }
             codec::decode::<Result<Response, RpcError>>(&bytes)
-                .map_err(|e| malformed(&target, &e))?
+                .map_err(|e| malformed_response_error(&target, &e))?
         };
 
         let response = progress::timeout(awaited.timeout, reading)
             .await
-            .map_err(|_| late(&target))??;
+            .map_err(|_| timeout_error(&target))??;
         Ok(Reply {
             response,
             body: Body::new(awaited.receive),
@@ -273,16 +274,16 @@ impl Call {
 
 async fn read_part(
     receive: &mut RecvStream,
-    most: usize,
+    max_bytes: usize,
     target: &Target,
 ) -> Result<Bytes, RpcError> {
     receive
-        .read_more(most)
+        .read_more(max_bytes)
         .await
-        .map_err(|e| broken(target, &e))
+        .map_err(|e| stream_error(target, &e))
 }
 
-fn late(target: &Target) -> RpcError {
+fn timeout_error(target: &Target) -> RpcError {
     RpcError::new(
         ErrorCode::Timeout,
         format!(
@@ -294,7 +295,7 @@ fn late(target: &Target) -> RpcError {
 
 /// Converts a stream's error. If the connection was lost, reports the peer's close reason, which is more
 /// informative.
-fn broken(target: &Target, error: &StreamError) -> RpcError {
+fn stream_error(target: &Target, error: &StreamError) -> RpcError {
     if let Some(lost) = error.close_reason() {
         return connection_error(target, lost);
     }
@@ -304,7 +305,7 @@ fn broken(target: &Target, error: &StreamError) -> RpcError {
 }
 
 /// Reports an undecodable response as `Internal`: it is the fault of that peer, not of the request.
-fn malformed(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
+fn malformed_response_error(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
     RpcError::internal(format!(
         "{} at {} sent an invalid response: {error}",
         target.node, target.address

@@ -9,9 +9,9 @@ use wmall_proto::rpc::MetadataRequest;
 use wmall_proto::{Address, ErrorCode, NodeName, Role};
 
 use crate::endpoint::Endpoint;
-use crate::measure::{NOISE, allowance, path_of};
+use crate::measure::{ROUND_TRIP_NOISE, path_of, retransmission_allowance};
 use crate::target::Target;
-use crate::tls::{DATA_PATH_VERSION, version};
+use crate::tls::{DATA_PATH_VERSION, negotiated_version};
 
 /// How long a caller waits for any of several nodes to connect.
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -19,7 +19,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Converts distances to sort keys. A distance close to the shortest becomes zero, and an unknown
 /// distance becomes `Duration::MAX`.
-fn ranks(distances: &[Option<Duration>]) -> Vec<Duration> {
+fn distance_sort_keys(distances: &[Option<Duration>]) -> Vec<Duration> {
     let nearest = distances
         .iter()
         .flatten()
@@ -27,7 +27,7 @@ fn ranks(distances: &[Option<Duration>]) -> Vec<Duration> {
         .copied()
         .unwrap_or_default();
     let rank = |distance| {
-        if distance <= nearest + nearest / 2 + NOISE {
+        if distance <= nearest + nearest / 2 + ROUND_TRIP_NOISE {
             Duration::ZERO
         } else {
             distance
@@ -77,9 +77,9 @@ impl Endpoint {
             // Once a dial has taken longer than a round trip to the nearest connected node, its
             // target cannot be nearer.
             let started = self.pool.dial_in_background(target);
-            let decided = nearest.map(|nearest| started + nearest + NOISE);
-            if decided.is_none_or(|decided| decided > Instant::now()) {
-                deadline = deadline.max(decided.unwrap_or(deadline));
+            let cutoff = nearest.map(|nearest| started + nearest + ROUND_TRIP_NOISE);
+            if cutoff.is_none_or(|cutoff| cutoff > Instant::now()) {
+                deadline = deadline.max(cutoff.unwrap_or(deadline));
                 let pool = self.pool.clone();
                 let target = target.clone();
                 dials.spawn(async move { pool.get(&target).await.is_ok() });
@@ -88,7 +88,7 @@ impl Endpoint {
 
         if nearest.is_none() {
             while let Some(Ok(false)) = dials.join_next().await {}
-            deadline = Instant::now() + NOISE;
+            deadline = Instant::now() + ROUND_TRIP_NOISE;
         }
 
         if !dials.is_empty() {
@@ -101,7 +101,7 @@ impl Endpoint {
 
     /// Returns a sort key for each target: zero for the nearest ones, and the maximum for those without a connection.
     pub fn remoteness<'a>(&self, targets: impl IntoIterator<Item = &'a Target>) -> Vec<Duration> {
-        ranks(&Vec::from_iter(
+        distance_sort_keys(&Vec::from_iter(
             targets.into_iter().map(|target| self.pool.distance(target)),
         ))
     }
@@ -112,7 +112,7 @@ impl Endpoint {
             .into_iter()
             .filter(|target| !target.address.is_loopback());
         remote
-            .filter_map(|target| Some(allowance(&self.pool.connected(target)?)))
+            .filter_map(|target| Some(retransmission_allowance(&self.pool.connected(target)?)))
             .max()
             .unwrap_or_default()
     }
@@ -127,8 +127,8 @@ impl Endpoint {
             if connection.is_none() {
                 self.pool.dial_in_background(target);
             }
-            have_all &=
-                connection.is_some_and(|connection| version(&connection) >= DATA_PATH_VERSION);
+            have_all &= connection
+                .is_some_and(|connection| negotiated_version(&connection) >= DATA_PATH_VERSION);
         }
 
         have_all
@@ -180,11 +180,11 @@ mod tests {
     fn similar_distances_rank_equally_and_unknown_ones_last() {
         let ms = Duration::from_millis;
         assert_eq!(
-            ranks(&[Some(ms(60)), Some(ms(1)), None, Some(ms(4))]),
+            distance_sort_keys(&[Some(ms(60)), Some(ms(1)), None, Some(ms(4))]),
             [ms(60), ms(0), Duration::MAX, ms(0)]
         );
         assert_eq!(
-            ranks(&[Some(ms(60)), Some(ms(75)), Some(ms(200))]),
+            distance_sort_keys(&[Some(ms(60)), Some(ms(75)), Some(ms(200))]),
             [ms(0), ms(0), ms(200)]
         );
     }

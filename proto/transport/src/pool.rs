@@ -28,7 +28,7 @@ pub(crate) const CLOSED_TOO_MANY: u32 = 4;
 /// Time after a failed dial during which no new dial is attempted.
 const BACKOFF: Duration = Duration::from_millis(500);
 /// Minimum interval between background dials of a node.
-const SURVEY_EVERY: Duration = Duration::from_secs(5);
+const BACKGROUND_DIAL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A pooled connection, its peer, and the generation of the local certificate that it was made with.
 #[derive(Clone)]
@@ -40,49 +40,49 @@ struct PooledConnection {
 
 /// The pool's entry for one peer. It stays locked while the peer is dialled.
 #[derive(Default)]
-struct Slot {
-    made: Option<PooledConnection>,
-    failed: Option<(Instant, RpcError)>,
+struct PeerSlot {
+    pooled: Option<PooledConnection>,
+    last_failure: Option<(Instant, RpcError)>,
     /// Remote address of the last successful connection.
-    answered: Option<SocketAddr>,
+    last_address: Option<SocketAddr>,
 }
 
-/// The outcome of the last dial. Unlike a [`Slot`], it can be read during the next dial.
+/// The outcome of the last dial. Unlike a [`PeerSlot`], it can be read during the next dial.
 #[derive(Default)]
-struct Reached {
+struct DialOutcome {
     connection: Option<Connection>,
     has_failed: bool,
     /// When the last background dial started.
-    surveyed: Option<tokio::time::Instant>,
+    background_dial_at: Option<tokio::time::Instant>,
 }
 
-type Slots = HashMap<(NodeName, Address), Arc<tokio::sync::Mutex<Slot>>>;
+type Slots = HashMap<(NodeName, Address), Arc<tokio::sync::Mutex<PeerSlot>>>;
 type FallbackAddresses = HashMap<(Role, NodeName), Vec<Address>>;
-type Configure = Box<dyn Fn(SocketAddr) -> ClientConfig + Send + Sync>;
+type ClientConfigFactory = Box<dyn Fn(SocketAddr) -> ClientConfig + Send + Sync>;
 
 pub(crate) struct Pool {
     sockets: Arc<Sockets>,
     resolver: Resolver,
-    configure: Configure,
+    configure: ClientConfigFactory,
     credentials: Arc<Credentials>,
     revoked: watch::Receiver<Arc<[Revocation]>>,
     // Bounded by the number of nodes in the cluster map.
     slots: Mutex<Slots>,
-    reached: Mutex<HashMap<Target, Reached>>,
+    dial_outcomes: Mutex<HashMap<Target, DialOutcome>>,
     /// Fallback addresses of nodes. Bounded by the configuration.
-    elsewhere: Mutex<FallbackAddresses>,
+    fallbacks: Mutex<FallbackAddresses>,
 }
 
 impl Pool {
     pub(crate) fn new(
         sockets: Arc<Sockets>,
-        configure: Configure,
+        configure: ClientConfigFactory,
         credentials: Arc<Credentials>,
         revoked: watch::Receiver<Arc<[Revocation]>>,
     ) -> Self {
         let resolver = Resolver::default();
         let slots = Mutex::default();
-        let elsewhere = Mutex::default();
+        let fallbacks = Mutex::default();
         Self {
             sockets,
             resolver,
@@ -90,18 +90,20 @@ impl Pool {
             credentials,
             revoked,
             slots,
-            reached: Mutex::default(),
-            elsewhere,
+            dial_outcomes: Mutex::default(),
+            fallbacks,
         }
     }
 
-    fn reached(&self) -> MutexGuard<'_, HashMap<Target, Reached>> {
-        self.reached.lock().unwrap_or_else(PoisonError::into_inner)
+    fn dial_outcomes(&self) -> MutexGuard<'_, HashMap<Target, DialOutcome>> {
+        self.dial_outcomes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the open connection to the target, without dialling.
     pub(crate) fn connected(&self, target: &Target) -> Option<Connection> {
-        let connection = self.reached().get(target)?.connection.clone();
+        let connection = self.dial_outcomes().get(target)?.connection.clone();
         connection.filter(|connection| connection.close_reason().is_none())
     }
 
@@ -110,7 +112,7 @@ impl Pool {
     pub(crate) fn distance(&self, target: &Target) -> Option<Duration> {
         if target.address.is_loopback() {
             return self
-                .reached()
+                .dial_outcomes()
                 .get(target)
                 .is_none_or(|last| !last.has_failed)
                 .then_some(Duration::ZERO);
@@ -118,15 +120,18 @@ impl Pool {
 
         self.connected(target)
             .as_ref()
-            .map(crate::measure::distance)
+            .map(crate::measure::min_round_trip)
     }
 
     /// Starts a dial unless one has started recently, and returns the start time.
     pub(crate) fn dial_in_background(self: &Arc<Self>, target: &Target) -> tokio::time::Instant {
-        let mut reached = self.reached();
-        let surveyed = &mut reached.entry(target.clone()).or_default().surveyed;
-        surveyed.take_if(|at| at.elapsed() >= SURVEY_EVERY);
-        *surveyed.get_or_insert_with(|| {
+        let mut outcomes = self.dial_outcomes();
+        let started_at = &mut outcomes
+            .entry(target.clone())
+            .or_default()
+            .background_dial_at;
+        started_at.take_if(|at| at.elapsed() >= BACKGROUND_DIAL_INTERVAL);
+        *started_at.get_or_insert_with(|| {
             let this = self.clone();
             let target = target.clone();
             wmall_tasks::spawn(async move { this.get(&target).await });
@@ -134,14 +139,14 @@ impl Pool {
         })
     }
 
-    pub(crate) fn also_at(&self, targets: &[Target]) {
-        let mut elsewhere = self
-            .elsewhere
+    pub(crate) fn add_fallback_addresses(&self, targets: &[Target]) {
+        let mut fallbacks = self
+            .fallbacks
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
 
         for target in targets {
-            let known = elsewhere
+            let known = fallbacks
                 .entry((target.role, target.node.clone()))
                 .or_default();
             if !known.contains(&target.address) {
@@ -152,12 +157,12 @@ impl Pool {
 
     /// Returns the target's address, followed by its fallback addresses.
     fn addresses(&self, target: &Target) -> Vec<Address> {
-        let elsewhere = self
-            .elsewhere
+        let fallbacks = self
+            .fallbacks
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
 
-        let further = elsewhere.get(&(target.role, target.node.clone()));
+        let further = fallbacks.get(&(target.role, target.node.clone()));
         let further = further
             .into_iter()
             .flatten()
@@ -180,15 +185,15 @@ impl Pool {
             let Ok(mut slot) = slot.try_lock() else {
                 continue;
             };
-            if let Some(made) = slot.made.take_if(|m| self.is_revoked(&m.peer)) {
-                made.connection.close(CLOSED_REVOKED.into(), b"revoked");
+            if let Some(pooled) = slot.pooled.take_if(|m| self.is_revoked(&m.peer)) {
+                pooled.connection.close(CLOSED_REVOKED.into(), b"revoked");
             }
         }
     }
 
     /// Returns whether the connection is still open and its peer is not revoked.
-    fn is_usable(&self, made: &PooledConnection) -> bool {
-        made.connection.close_reason().is_none() && !self.is_revoked(&made.peer)
+    fn is_usable(&self, pooled: &PooledConnection) -> bool {
+        pooled.connection.close_reason().is_none() && !self.is_revoked(&pooled.peer)
     }
 
     /// Returns an open, authenticated connection to the target, dialling if necessary.
@@ -204,16 +209,16 @@ impl Pool {
         // The lock is held during the dial, so that concurrent callers share one attempt.
         let mut slot = slot.lock_owned().await;
         let generation = self.credentials.generation();
-        let usable = slot.made.as_ref().filter(|made| self.is_usable(made));
-        if let Some(made) = usable.filter(|made| made.generation == generation) {
-            return Ok(made.connection.clone());
+        let usable = slot.pooled.as_ref().filter(|pooled| self.is_usable(pooled));
+        if let Some(pooled) = usable.filter(|made| made.generation == generation) {
+            return Ok(pooled.connection.clone());
         }
 
-        if let Some((at, error)) = &slot.failed
+        if let Some((at, error)) = &slot.last_failure
             && at.elapsed() < BACKOFF
         {
             return usable
-                .map(|made| made.connection.clone())
+                .map(|pooled| pooled.connection.clone())
                 .ok_or(error.clone());
         }
 
@@ -221,9 +226,9 @@ impl Pool {
         let this = self.clone();
         let target = target.clone();
         let dialling = wmall_tasks::spawn(async move {
-            let dialled = this.fill(&mut slot, &target, generation).await;
-            let mut reached = this.reached();
-            let last = reached.entry(target).or_default();
+            let dialled = this.dial_into_slot(&mut slot, &target, generation).await;
+            let mut outcomes = this.dial_outcomes();
+            let last = outcomes.entry(target).or_default();
             last.connection = dialled.clone().ok();
             last.has_failed = dialled.is_err();
             dialled
@@ -232,37 +237,37 @@ impl Pool {
     }
 
     /// Dials the target and stores the connection or the error in `slot`.
-    async fn fill(
+    async fn dial_into_slot(
         &self,
-        slot: &mut Slot,
+        slot: &mut PeerSlot,
         target: &Target,
         generation: u64,
     ) -> Result<Connection, RpcError> {
-        match self.dial(target, slot.answered).await {
+        match self.dial(target, slot.last_address).await {
             Ok((connection, peer)) => {
                 // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses.
                 let at = connection.remote_address();
-                let answered = Some(SocketAddr::new(at.ip().to_canonical(), at.port()));
-                let made = Some(PooledConnection {
+                let last_address = Some(SocketAddr::new(at.ip().to_canonical(), at.port()));
+                let pooled = Some(PooledConnection {
                     connection: connection.clone(),
                     peer,
                     generation,
                 });
-                *slot = Slot {
-                    made,
-                    failed: None,
-                    answered,
+                *slot = PeerSlot {
+                    pooled,
+                    last_failure: None,
+                    last_address,
                 };
                 Ok(connection)
             }
             Err(error) => {
-                slot.failed = Some((Instant::now(), error.clone()));
+                slot.last_failure = Some((Instant::now(), error.clone()));
                 // Fall back to a connection from before the local certificate was renewed. It remains valid
                 // for a while.
-                slot.made.take_if(|made| !self.is_usable(made));
-                slot.made
+                slot.pooled.take_if(|pooled| !self.is_usable(pooled));
+                slot.pooled
                     .as_ref()
-                    .map(|made| made.connection.clone())
+                    .map(|pooled| pooled.connection.clone())
                     .ok_or(error)
             }
         }
@@ -271,19 +276,19 @@ impl Pool {
     async fn dial(
         &self,
         target: &Target,
-        answered: Option<SocketAddr>,
+        last_address: Option<SocketAddr>,
     ) -> Result<(Connection, Peer), RpcError> {
         let addresses = self.addresses(target);
         let name = target.node.as_str();
-        let is_meant = |connection: &Connection| self.verify_peer(target, connection);
-        let places = (addresses.as_slice(), answered);
+        let verify = |connection: &Connection| self.verify_peer(target, connection);
+        let candidates = (addresses.as_slice(), last_address);
         let dialling = dial(
             &self.resolver,
             &self.sockets,
             &*self.configure,
-            places,
+            candidates,
             name,
-            is_meant,
+            verify,
         );
 
         dialling.await.map_err(|error| match error {

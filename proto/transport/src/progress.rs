@@ -13,10 +13,10 @@ use tokio::time::error::Elapsed;
 
 /// Number of transferred bytes that count as progress, so that a peer cannot keep a call open with
 /// a trickle.
-const STEP: usize = 8 << 10;
+const BYTES_PER_REPORT: usize = 8 << 10;
 /// Interval at which progress is passed on to a remote caller, or to a future that waits in
 /// `Progress::share`.
-pub(crate) const INTERVAL: Duration = Duration::from_millis(200);
+pub(crate) const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the remaining slots of a put may make no progress once there are enough receipts. Internal and unstable.
 #[doc(hidden)]
 pub const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
@@ -32,7 +32,7 @@ tokio::task_local! {
     static SCOPE: Option<Arc<Scope>>;
 }
 
-fn current() -> Option<Arc<Scope>> {
+fn current_scope() -> Option<Arc<Scope>> {
     SCOPE.try_with(Clone::clone).ok().flatten()
 }
 
@@ -42,7 +42,7 @@ pub fn report() {
 }
 
 fn report_at(at: Instant) {
-    for scope in std::iter::successors(current().as_deref(), |scope| scope.outer.as_deref()) {
+    for scope in std::iter::successors(current_scope().as_deref(), |scope| scope.outer.as_deref()) {
         let mut last = scope
             .progress
             .0
@@ -64,7 +64,7 @@ pub fn timeout<F: Future>(
 
 /// Makes `work` report to the timeouts that enclose this call, in whichever task it runs.
 pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> {
-    SCOPE.scope(current(), work)
+    SCOPE.scope(current_scope(), work)
 }
 
 /// The time at which any of a group of futures last made progress. Clones share it.
@@ -86,7 +86,7 @@ impl Progress {
                 .scope(
                     Some(Arc::new(Scope {
                         progress,
-                        outer: current(),
+                        outer: current_scope(),
                     })),
                     work,
                 )
@@ -114,7 +114,7 @@ impl Progress {
         let mut work = std::pin::pin!(work);
         let started = Instant::now();
         loop {
-            let outcome = tokio::time::timeout(INTERVAL, &mut work).await;
+            let outcome = tokio::time::timeout(REPORT_INTERVAL, &mut work).await;
             self.last()
                 .filter(|last| *last > started)
                 .into_iter()
@@ -135,7 +135,7 @@ impl Meter {
     /// Counts bytes that were transferred.
     pub fn add(&mut self, bytes: usize) {
         self.0 += bytes;
-        if self.0 >= STEP {
+        if self.0 >= BYTES_PER_REPORT {
             self.0 = 0;
             report();
         }
@@ -157,9 +157,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_transfer_outlasts_all_enclosing_timeouts_and_a_trickle_does_not() {
-        let spawned =
-            async { tokio::spawn(inherit(timeout(LIMIT, transfer_for_three_seconds(STEP)))).await };
+    async fn slow_transfer_succeeds_but_trickle_times_out() {
+        let spawned = async {
+            tokio::spawn(inherit(timeout(
+                LIMIT,
+                transfer_for_three_seconds(BYTES_PER_REPORT),
+            )))
+            .await
+        };
         assert!(matches!(timeout(LIMIT, spawned).await, Ok(Ok(Ok(())))));
 
         assert!(
@@ -170,10 +175,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_member_that_waits_for_its_group_times_out_after_the_group_stops() {
+    async fn waiter_times_out_after_its_group_stalls() {
         let group = Progress::default();
         let started = Instant::now();
-        tokio::spawn(group.track(transfer_for_three_seconds(STEP)));
+        tokio::spawn(group.track(transfer_for_three_seconds(BYTES_PER_REPORT)));
 
         assert!(
             timeout(

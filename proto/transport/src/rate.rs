@@ -17,7 +17,7 @@ pub struct Rate {
 
 /// A token bucket: the tokens left at time `at`, in thousandths of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Bucket {
+struct TokenBucket {
     left: u64,
     at: Duration,
     /// The rate of the latest call. Principals of different roles have different rates.
@@ -26,55 +26,55 @@ struct Bucket {
 
 impl Rate {
     /// Returns the level of a full bucket, in thousandths of a call.
-    fn full(self) -> u64 {
+    fn capacity(self) -> u64 {
         u64::from(self.burst) * 1000
     }
 
     /// Returns the bucket's level at time `now`. Each millisecond adds one thousandth of the per-second rate.
-    fn refilled(self, bucket: Bucket, now: Duration) -> u64 {
+    fn refilled(self, bucket: TokenBucket, now: Duration) -> u64 {
         let ms = u64::try_from(now.saturating_sub(bucket.at).as_millis()).unwrap_or(u64::MAX);
         bucket
             .left
             .saturating_add(ms.saturating_mul(u64::from(self.a_second)))
-            .min(self.full())
+            .min(self.capacity())
     }
 }
 
 /// A rate limiter with one token bucket per key.
 #[derive(Debug)]
 pub struct Rates<K> {
-    begun: Instant,
-    buckets: BTreeMap<K, Bucket>,
+    created_at: Instant,
+    buckets: BTreeMap<K, TokenBucket>,
 }
 
 impl<K: Ord + Clone> Rates<K> {
     /// Creates a rate limiter in which every bucket is full.
     pub fn new() -> Self {
         Self {
-            begun: Instant::now(),
+            created_at: Instant::now(),
             buckets: BTreeMap::new(),
         }
     }
 
     /// Takes one token from the bucket of `who`. Returns false if the bucket is empty.
     pub fn take(&mut self, who: &K, rate: Rate) -> bool {
-        self.take_at(who, rate, self.begun.elapsed())
+        self.take_at(who, rate, self.created_at.elapsed())
     }
 
     /// Takes `count` tokens from the bucket of `who`. Returns false if the bucket runs empty first.
     pub fn take_many(&mut self, who: &K, rate: Rate, count: usize) -> bool {
-        let now = self.begun.elapsed();
+        let now = self.created_at.elapsed();
         (0..count).all(|_| self.take_at(who, rate, now))
     }
 
     fn take_at(&mut self, who: &K, rate: Rate, now: Duration) -> bool {
         if self.buckets.len() > PRUNE_THRESHOLD {
             self.buckets
-                .retain(|_, bucket| bucket.rate.refilled(*bucket, now) < bucket.rate.full());
+                .retain(|_, bucket| bucket.rate.refilled(*bucket, now) < bucket.rate.capacity());
         }
 
-        let new = Bucket {
-            left: rate.full(),
+        let new = TokenBucket {
+            left: rate.capacity(),
             at: now,
             rate,
         };
@@ -85,7 +85,7 @@ impl<K: Ord + Clone> Rates<K> {
         let at =
             bucket.at + Duration::from_millis(now.saturating_sub(bucket.at).as_millis() as u64);
         let taken = left >= 1000;
-        *bucket = Bucket {
+        *bucket = TokenBucket {
             left: if taken { left - 1000 } else { left },
             at,
             rate,
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_empties_at_once_and_fills_at_its_rate() {
+    fn bucket_allows_burst_then_refills_at_rate() {
         let mut rates = Rates::new();
         assert_eq!(granted(&mut rates, 1, 0, 9), 3);
         assert_eq!(granted(&mut rates, 2, 0, 9), 3, "each has its own");

@@ -13,7 +13,7 @@ use wmall_proto::join::IssuedCertificate;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{ErrorCode, RpcError};
 
-use crate::certificate::{CERT_FILE, FORMER_FILE};
+use crate::certificate::{CERT_FILE, PREVIOUS_CERT_FILE};
 use crate::clock::now_ms;
 use crate::endpoint::Endpoint;
 use crate::identity::{Identity, Peer};
@@ -26,8 +26,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum interval between checks of the wall clock, which may be adjusted at any time.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum pause after a failed attempt. The pause is one tenth of the remaining validity if that is shorter.
-const RETRY: Duration = Duration::from_secs(60);
-const MIN_RETRY: Duration = Duration::from_millis(200);
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(60);
+const MIN_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The source of renewed certificates.
 pub enum RenewBy {
@@ -46,8 +46,8 @@ pub struct Renewal {
 }
 
 impl Renewal {
-    /// Runs until aborted. Installs each new identity in `endpoint` and passes it to `also`.
-    pub async fn run(self, endpoint: Endpoint, also: impl Fn(&Identity) + Send + Sync) {
+    /// Runs until aborted. Installs each new identity in `endpoint` and passes it to `on_renewed`.
+    pub async fn run(self, endpoint: Endpoint, on_renewed: impl Fn(&Identity) + Send + Sync) {
         loop {
             let peer = endpoint.peer();
             let now = now_ms();
@@ -58,10 +58,10 @@ impl Renewal {
             }
 
             let left = peer.remaining(now);
-            let pause = (left / 10).clamp(MIN_RETRY, RETRY);
+            let pause = (left / 10).clamp(MIN_RETRY_PAUSE, MAX_RETRY_PAUSE);
             match self.switch_certificate(&endpoint).await {
                 Ok(identity) => {
-                    also(&identity);
+                    on_renewed(&identity);
                     let due = identity.peer().is_due(now_ms());
                     tracing::info!(
                         expires_ms = identity.peer().expires_ms,
@@ -96,11 +96,11 @@ impl Renewal {
 
     /// Returns a valid certificate from the directory that differs from the one in use. Either the newest
     /// certificate has become valid, or the clock was set back and the previous one is valid again.
-    fn stored_replacement_for(&self, shown: &Peer) -> Option<Identity> {
+    fn stored_replacement_for(&self, current: &Peer) -> Option<Identity> {
         let identity = Identity::load(&self.folder).ok()?;
         let peer = identity.peer();
-        let same = peer.actor() == shown.actor() && peer.cluster == shown.cluster;
-        (same && peer != shown && peer.is_valid(now_ms())).then_some(identity)
+        let same = peer.actor() == current.actor() && peer.cluster == current.cluster;
+        (same && peer != current && peer.is_valid(now_ms())).then_some(identity)
     }
 
     /// Obtains a new certificate and stores it in the identity directory.
@@ -137,13 +137,17 @@ impl Renewal {
             }
         };
 
-        self.keep(&identity, &issued)
+        self.store_certificate(&identity, &issued)
     }
 
     /// Stores the new certificate and keeps the current one as the previous certificate. Returns an error if
     /// the new one has expired or is not valid yet, so that the current one stays in use.
-    fn keep(&self, before: &Identity, issued: &IssuedCertificate) -> Result<Identity, RpcError> {
-        let peer = check(before, issued)?;
+    fn store_certificate(
+        &self,
+        current: &Identity,
+        issued: &IssuedCertificate,
+    ) -> Result<Identity, RpcError> {
+        let peer = check_same_identity(current, issued)?;
         let now = now_ms();
         if peer.remaining(now).is_zero() {
             return Err(clock_skew_error(
@@ -151,14 +155,14 @@ impl Renewal {
             ));
         }
 
-        let early = peer.is_ahead(now).then(|| {
+        let not_yet_valid = peer.is_ahead(now).then(|| {
             let seconds = peer.begins_ms.saturating_sub(now).div_ceil(1000);
             clock_skew_error(&format!(
                 "is not valid for another {seconds} s according to the local clock, and will be used from \
                  then on"
             ))
         });
-        if let Some(error) = &early
+        if let Some(error) = &not_yet_valid
             && self.has_earlier_pending(&peer, now)
         {
             return Err(error.clone());
@@ -166,9 +170,9 @@ impl Renewal {
 
         // Write the previous certificate first, so that a crash leaves a usable one. A certificate that is
         // not valid yet is useless as a fallback.
-        if !before.peer().is_ahead(now) {
-            let former: Vec<&[u8]> = before.chain.iter().map(|der| &der[..]).collect();
-            write_chain(&self.folder, FORMER_FILE, &former).map_err(RpcError::internal)?;
+        if !current.peer().is_ahead(now) {
+            let former: Vec<&[u8]> = current.chain.iter().map(|der| &der[..]).collect();
+            write_chain(&self.folder, PREVIOUS_CERT_FILE, &former).map_err(RpcError::internal)?;
         }
         write_chain(
             &self.folder,
@@ -177,7 +181,7 @@ impl Renewal {
         )
         .map_err(RpcError::internal)?;
 
-        match early {
+        match not_yet_valid {
             Some(error) => Err(error),
             None => Identity::load(&self.folder).map_err(RpcError::internal),
         }
@@ -186,13 +190,13 @@ impl Renewal {
     /// Returns whether the directory already holds a not-yet-valid certificate that starts no later than
     /// `new`. Replacing it on every retry would postpone the start forever.
     fn has_earlier_pending(&self, new: &Peer, now_ms: u64) -> bool {
-        let waiting = Identity::with(&self.folder, CERT_FILE);
+        let waiting = Identity::load_with_certificate(&self.folder, CERT_FILE);
         waiting.is_ok_and(|w| w.peer().is_ahead(now_ms) && w.peer().begins_ms <= new.begins_ms)
     }
 }
 
 /// Checks that the new certificate has the same CA and principal as the current one, and returns its subject.
-fn check(before: &Identity, issued: &IssuedCertificate) -> Result<Peer, RpcError> {
+fn check_same_identity(current: &Identity, issued: &IssuedCertificate) -> Result<Peer, RpcError> {
     let wrong = |what| {
         RpcError::new(
             ErrorCode::BadRequest,
@@ -200,13 +204,13 @@ fn check(before: &Identity, issued: &IssuedCertificate) -> Result<Peer, RpcError
         )
     };
 
-    if issued.ca != before.ca.as_ref() {
+    if issued.ca != current.ca.as_ref() {
         return Err(wrong("CA"));
     }
 
     let peer =
         Peer::of_certificate(&issued.certificate.as_slice().into()).map_err(RpcError::internal)?;
-    if peer.actor() != before.peer().actor() || peer.cluster != before.cluster() {
+    if peer.actor() != current.peer().actor() || peer.cluster != current.cluster() {
         return Err(wrong("holder"));
     }
     Ok(peer)

@@ -6,14 +6,14 @@ use bytes::Bytes;
 use wmall_proto::rpc::Response;
 use wmall_proto::{ErrorCode, RpcError, codec};
 
-use crate::holders::{Answers, FREE_ANSWER, READER_STALL_TIMEOUT};
+use crate::holders::{Answers, FREE_RESPONSE_BYTES, READER_STALL_TIMEOUT};
 use crate::progress::{self, Meter, Progress};
 use crate::stream::SendStream;
 
 /// Minimum rate in bytes per second at which a caller must read a large response header. The
 /// timeout is derived from this rate, because quinn does not report how much of a finished stream
 /// is acknowledged.
-const SLOWEST_READER: u64 = 64 << 10;
+const MIN_READ_BYTES_PER_SECOND: u64 = 64 << 10;
 /// Stream error code for a response that the caller did not read, or a request that the server will not read.
 pub(crate) const NOT_READ: u32 = 2;
 
@@ -21,7 +21,7 @@ pub(crate) const NOT_READ: u32 = 2;
 pub struct Replier {
     send: SendStream,
     answers: Answers,
-    started: bool,
+    is_header_sent: bool,
     /// Whether the caller understands [`codec::PROGRESS`].
     reports_progress: bool,
     pub(crate) may_forward: bool,
@@ -32,7 +32,7 @@ impl Replier {
         Self {
             send,
             answers,
-            started: false,
+            is_header_sent: false,
             reports_progress,
             may_forward: false,
         }
@@ -51,7 +51,8 @@ impl Replier {
             let mut work = std::pin::pin!(work);
             let mut reported = None;
             loop {
-                if let Ok(output) = tokio::time::timeout(progress::INTERVAL, &mut work).await {
+                if let Ok(output) = tokio::time::timeout(progress::REPORT_INTERVAL, &mut work).await
+                {
                     return output;
                 }
 
@@ -89,23 +90,24 @@ impl Replier {
         let mut frame = Bytes::from(codec::encode_frame(&answer));
         drop(answer);
 
-        let mut place = None;
-        if frame.len() > FREE_ANSWER {
+        let mut reservation = None;
+        if frame.len() > FREE_RESPONSE_BYTES {
             match self.answers.take(frame.len()) {
-                Ok(room) => place = Some(room),
+                Ok(reserved) => reservation = Some(reserved),
                 // There is no memory budget for the response, so discard it and send `Busy` instead.
                 Err(busy) => frame = Bytes::from(codec::encode_frame(&Err::<Response, _>(busy))),
             }
         }
 
-        let limit = READER_STALL_TIMEOUT + Duration::from_secs(frame.len() as u64 / SLOWEST_READER);
+        let limit = READER_STALL_TIMEOUT
+            + Duration::from_secs(frame.len() as u64 / MIN_READ_BYTES_PER_SECOND);
         if self.write(frame).await.is_err() {
             return;
         }
         self.send.finish();
 
         // Keep the reservation until the peer acknowledges the data, which stays in memory until then.
-        if place.is_some()
+        if reservation.is_some()
             && tokio::time::timeout(limit, self.send.released())
                 .await
                 .is_err()
@@ -121,7 +123,7 @@ impl Replier {
 
     /// Sends the response header. Send the body with [`Replier::write`], then call [`Replier::finish`].
     pub async fn start(&mut self, response: Response) -> Result<(), RpcError> {
-        self.started = true;
+        self.is_header_sent = true;
         self.write(Bytes::from(codec::encode_frame(&Ok::<_, RpcError>(
             response,
         ))))
@@ -159,7 +161,7 @@ impl Replier {
     /// Sends `error` if no header has been sent yet. Otherwise resets the stream, so that the caller knows
     /// the response is incomplete.
     pub async fn refuse(mut self, error: RpcError) {
-        if self.started {
+        if self.is_header_sent {
             self.send.reset(1);
         } else {
             self.send(Err(error)).await;

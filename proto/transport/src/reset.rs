@@ -86,7 +86,7 @@ mod tests {
 
     /// The server stops without closing its connections, as if killed, and restarts at the same address.
     #[test]
-    fn a_peer_hears_of_a_restart_by_a_reset() {
+    fn restarted_server_sends_stateless_reset() {
         let cluster = TestCluster::new();
         let server = cluster.identity(Role::Metadata, "metadata-1");
         let user = cluster.identity(Role::Client, "user");
@@ -105,7 +105,7 @@ mod tests {
             let connection = client.pool.get(&target).await.unwrap();
 
             killed.shutdown_background();
-            let again = async {
+            let rebinding = async {
                 loop {
                     match Endpoint::server(target.address.to_bind(), &server) {
                         Ok(endpoint) => return endpoint,
@@ -114,8 +114,12 @@ mod tests {
                     }
                 }
             };
-            let again = tokio::time::timeout(LIMIT, again).await.unwrap();
-            tokio::spawn(async move { again.serve(FixedResponder::new(Ok(Response::Done))).await });
+            let restarted = tokio::time::timeout(LIMIT, rebinding).await.unwrap();
+            tokio::spawn(async move {
+                restarted
+                    .serve(FixedResponder::new(Ok(Response::Done)))
+                    .await
+            });
 
             let ended = tokio::time::timeout(LIMIT, connection.closed())
                 .await

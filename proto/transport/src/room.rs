@@ -9,19 +9,19 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use wmall_proto::share::{Bounds, Ledger, Refusal, Standing, Taken};
 
-struct Shared<K> {
+struct BudgetState<K> {
     ledger: Mutex<Ledger<K>>,
-    given: Notify,
+    released: Notify,
 }
 
-impl<K> Shared<K> {
+impl<K> BudgetState<K> {
     fn ledger(&self) -> MutexGuard<'_, Ledger<K>> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A shared budget for one resource, with limits per key and in total.
-pub struct Room<K>(Arc<Shared<K>>);
+pub struct Room<K>(Arc<BudgetState<K>>);
 
 impl<K> Clone for Room<K> {
     fn clone(&self) -> Self {
@@ -32,9 +32,9 @@ impl<K> Clone for Room<K> {
 impl<K: Ord + Clone> Room<K> {
     /// Creates a budget with nothing reserved.
     pub fn new(bounds: Bounds) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(BudgetState {
             ledger: Mutex::new(Ledger::new(bounds)),
-            given: Notify::new(),
+            released: Notify::new(),
         }))
     }
 
@@ -55,8 +55,8 @@ impl<K: Ord + Clone> Room<K> {
         privileged: bool,
         amount: u64,
     ) -> Result<Reservation<K>, Refusal> {
-        let place = self.place(who, privileged);
-        place.grow(amount).map(|()| place)
+        let reservation = self.place(who, privileged);
+        reservation.grow(amount).map(|()| reservation)
     }
 
     /// Reserves `amount`, waiting up to `limit` for others to release theirs.
@@ -67,29 +67,29 @@ impl<K: Ord + Clone> Room<K> {
         amount: u64,
         limit: Duration,
     ) -> Result<Reservation<K>, Refusal> {
-        let place = self.place(who, privileged);
+        let reservation = self.place(who, privileged);
         let growing = async {
             loop {
-                let given = self.given();
-                tokio::pin!(given);
+                let released = self.given();
+                tokio::pin!(released);
                 // Register before trying, so that a release between the attempt and the wait is not missed.
-                given.as_mut().enable();
-                if place.grow(amount).is_ok() {
+                released.as_mut().enable();
+                if reservation.grow(amount).is_ok() {
                     return;
                 }
-                given.await;
+                released.await;
             }
         };
 
         match tokio::time::timeout(limit, growing).await {
-            Ok(()) => Ok(place),
-            Err(_) => place.grow(amount).map(|()| place),
+            Ok(()) => Ok(reservation),
+            Err(_) => reservation.grow(amount).map(|()| reservation),
         }
     }
 
     /// Returns a future that completes when a reservation is released.
     pub fn given(&self) -> tokio::sync::futures::Notified<'_> {
-        self.0.given.notified()
+        self.0.released.notified()
     }
 
     /// Returns the total amount reserved and the capacity.
@@ -105,7 +105,7 @@ impl<K: Ord + Clone> Room<K> {
 
 /// An amount reserved from a [`Room`]. Released on drop.
 pub struct Reservation<K: Ord + Clone> {
-    shared: Arc<Shared<K>>,
+    shared: Arc<BudgetState<K>>,
     who: K,
     privileged: bool,
     taken: Mutex<Taken>,
@@ -149,7 +149,7 @@ impl<K: Ord + Clone> Drop for Reservation<K> {
         let taken = *self.taken();
         if taken.total() > 0 {
             self.shared.ledger().give(&self.who, taken);
-            self.shared.given.notify_waiters();
+            self.shared.released.notify_waiters();
         }
     }
 }
@@ -187,8 +187,8 @@ mod tests {
             "and gives it back"
         );
 
-        let never = room.take("b", false, 31, Duration::from_millis(1)).await;
-        assert_eq!(never.err(), Some(Refusal::Own));
+        let over_limit = room.take("b", false, 31, Duration::from_millis(1)).await;
+        assert_eq!(over_limit.err(), Some(Refusal::Own));
 
         second.force(200);
         assert_eq!(room.standing(&"c").room, 230);

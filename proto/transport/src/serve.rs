@@ -27,7 +27,7 @@ use wmall_traces::{Carried, Frame};
 use crate::body::Body;
 use crate::clock::now_ms;
 use crate::endpoint::{Endpoint, server_config};
-use crate::holders::{Client, FREE_HEADER, Holder, Holders, source};
+use crate::holders::{FREE_HEADER_BYTES, Holder, PrincipalBudget, ServerBudgets, source};
 use crate::identity::Peer;
 use crate::pool::{CLOSED_EXPIRED, CLOSED_OTHER_CLUSTER, CLOSED_REVOKED, CLOSED_TOO_MANY, peer_of};
 use crate::progress::{self, Meter};
@@ -51,7 +51,7 @@ const REJECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that a peer gets to read its last responses after its certificate has expired.
 const EXPIRY_GRACE: Duration = Duration::from_secs(5);
 /// Interval at which a connection's windows are recomputed from the number of connections.
-const MEASURE_EVERY: Duration = Duration::from_secs(2);
+const WINDOW_RESIZE_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum duration of one timer. Longer waits are split.
 const LONGEST_SLEEP: Duration = Duration::from_secs(86_400);
 /// Number of concurrent handshakes with unvalidated addresses. Further peers first get a QUIC Retry, which costs them a
@@ -89,11 +89,11 @@ pub struct Incoming {
 }
 
 impl Endpoint {
-    fn serving<H>(&self, handler: &Arc<H>) -> Serving<H> {
-        Serving {
+    fn connection_server<H>(&self, handler: &Arc<H>) -> ConnectionServer<H> {
+        ConnectionServer {
             cluster: self.cluster(),
             revoked: self.revoked.subscribe(),
-            holders: self.holders.clone(),
+            budgets: self.budgets.clone(),
             handler: handler.clone(),
         }
     }
@@ -104,15 +104,15 @@ impl Endpoint {
             // An unvalidated source address may be forged. Charge its handshake to a shared
             // placeholder address, so that it cannot use up the real owner's slots.
             let anonymous = IpAddr::from([0; 4]);
-            let handshakes = self.holders.handshakes();
-            let is_quiet = handshakes.standing(&anonymous).own < UNVALIDATED_HANDSHAKES;
-            let unvalidated = is_quiet
+            let handshakes = self.budgets.handshakes();
+            let may_skip_validation = handshakes.standing(&anonymous).own < UNVALIDATED_HANDSHAKES;
+            let unvalidated = may_skip_validation
                 .then(|| handshakes.try_take(anonymous, false, 1).ok())
                 .flatten();
             let Some(incoming) = (if unvalidated.is_some() {
                 Some(incoming)
             } else {
-                validated(incoming)
+                retry_unless_validated(incoming)
             }) else {
                 continue;
             };
@@ -125,20 +125,20 @@ impl Endpoint {
                 FIRST_WINDOW,
             );
 
-            let serving = self.serving(&handler);
+            let server = self.connection_server(&handler);
             wmall_tasks::spawn(async move {
                 let from = source(incoming.remote_address().ip());
-                let place = match unvalidated {
-                    Some(place) => Ok(place),
+                let reservation = match unvalidated {
+                    Some(reserved) => Ok(reserved),
                     None => {
-                        serving
-                            .holders
+                        server
+                            .budgets
                             .handshakes()
                             .take(from, false, 1, HANDSHAKE_QUEUE_TIMEOUT)
                             .await
                     }
                 };
-                let Ok(shaking) = place else {
+                let Ok(handshake_slot) = reservation else {
                     return incoming.refuse();
                 };
 
@@ -146,8 +146,8 @@ impl Endpoint {
                     Ok(connecting) => {
                         match tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await {
                             Ok(Ok(connection)) => {
-                                drop(shaking);
-                                serving.connection(connection).await;
+                                drop(handshake_slot);
+                                server.serve_quic_connection(connection).await;
                             }
                             // The client dialled several nodes, and has finished with a nearer one.
                             Ok(Err(ConnectionError::ConnectionClosed(close)))
@@ -179,9 +179,9 @@ pub fn admit(
     incoming: quinn::Incoming,
     handshakes: &Room<IpAddr>,
 ) -> Option<(quinn::Incoming, Reservation<IpAddr>)> {
-    let incoming = validated(incoming)?;
+    let incoming = retry_unless_validated(incoming)?;
     match handshakes.try_take(source(incoming.remote_address().ip()), false, 1) {
-        Ok(place) => Some((incoming, place)),
+        Ok(reservation) => Some((incoming, reservation)),
         Err(_) => {
             incoming.refuse();
             None
@@ -191,7 +191,7 @@ pub fn admit(
 
 /// Sends a QUIC Retry to an unvalidated source address and returns `None`, so that spoofed packets
 /// create no state on the server. Returns any other connection attempt unchanged.
-fn validated(incoming: quinn::Incoming) -> Option<quinn::Incoming> {
+fn retry_unless_validated(incoming: quinn::Incoming) -> Option<quinn::Incoming> {
     if !incoming.remote_address_validated() && incoming.may_retry() {
         let _ = incoming.retry();
         return None;
@@ -200,57 +200,60 @@ fn validated(incoming: quinn::Incoming) -> Option<quinn::Incoming> {
 }
 
 /// The state needed to serve one connection.
-struct Serving<H> {
+struct ConnectionServer<H> {
     cluster: ClusterId,
     revoked: watch::Receiver<Arc<[Revocation]>>,
-    holders: Holders,
+    budgets: ServerBudgets,
     handler: Arc<H>,
 }
 
-impl<H: Handler> Serving<H> {
+impl<H: Handler> ConnectionServer<H> {
     /// Charges a call to its principal at once, and returns the work that serves or rejects it.
-    fn call(
+    fn admit_call(
         &self,
         peer: &Peer,
-        client: &Client,
+        budget: &PrincipalBudget,
         replier: Replier,
         receive: RecvStream,
     ) -> impl Future<Output = ()> + use<H> {
-        let caller = client.call().map(|place| Caller {
+        let caller = budget.reserve_call().map(|reservation| Caller {
             peer: peer.clone(),
-            client: client.clone(),
-            _place: place,
+            budget: budget.clone(),
+            _reservation: reservation,
         });
         let handler = self.handler.clone();
 
         async move {
             match caller {
-                Ok(caller) => serve_call_in_time(replier, receive, caller, handler).await,
+                Ok(caller) => serve_call_with_timeout(replier, receive, caller, handler).await,
                 Err(busy) => refuse_call(replier, receive, busy).await,
             }
         }
     }
 
     /// Serves calls until the peer disconnects or its certificate expires or is revoked.
-    async fn connection(mut self, connection: quinn::Connection) {
+    async fn serve_quic_connection(mut self, connection: quinn::Connection) {
         let Some(peer) = peer_of(&connection).filter(|p| p.cluster == self.cluster) else {
             return connection.close(CLOSED_OTHER_CLUSTER.into(), b"another cluster");
         };
 
-        let client = self.holders.client(&peer);
-        let Ok((_place, own, all)) = client.connect() else {
-            tracing::debug!(peer = %client.holder, "too many connections");
+        let budget = self.budgets.for_peer(&peer);
+        let Ok((_reservation, own, all)) = budget.reserve_connection() else {
+            tracing::debug!(peer = %budget.holder, "too many connections");
             return connection.close(CLOSED_TOO_MANY.into(), b"too many connections");
         };
 
         let mut window = first_window_of(own, all);
         set_windows(&connection, window);
-        let mut measure = tokio::time::interval_at(Instant::now() + MEASURE_EVERY, MEASURE_EVERY);
-        measure.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut resize_timer = tokio::time::interval_at(
+            Instant::now() + WINDOW_RESIZE_INTERVAL,
+            WINDOW_RESIZE_INTERVAL,
+        );
+        resize_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
-        let ends = tokio::time::sleep(peer.remaining(now_ms()).min(LONGEST_SLEEP));
-        tokio::pin!(ends);
-        let reports_progress = crate::tls::version(&connection) >= 3;
+        let expiry_timer = tokio::time::sleep(peer.remaining(now_ms()).min(LONGEST_SLEEP));
+        tokio::pin!(expiry_timer);
+        let reports_progress = crate::tls::negotiated_version(&connection) >= 3;
         let mut calls = JoinSet::new();
 
         loop {
@@ -267,21 +270,21 @@ impl<H: Handler> Serving<H> {
             tokio::select! {
                 stream = connection.accept_bi() => {
                     let Ok((send, receive)) = stream else { break };
-                    let replier = Replier::new(SendStream::Quic(send), client.answers(), reports_progress);
-                    calls.spawn_boxed(self.call(&peer, &client, replier, RecvStream::Quic(receive)));
+                    let replier = Replier::new(SendStream::Quic(send), budget.answers(), reports_progress);
+                    calls.spawn_boxed(self.admit_call(&peer, &budget, replier, RecvStream::Quic(receive)));
                 }
                 Some(_) = calls.join_next() => {}
                 _ = self.revoked.changed() => {}
-                _ = measure.tick() => {
-                    let (own, all) = client.connections();
+                _ = resize_timer.tick() => {
+                    let (own, all) = budget.connections();
                     let before = std::mem::replace(&mut window, window_of(own, all));
                     if before != window {
                         set_windows(&connection, window);
                     }
                 }
-                () = &mut ends => {
+                () = &mut expiry_timer => {
                     if !peer.remaining(now_ms()).is_zero() {
-                        ends.as_mut().reset(Instant::now() + peer.remaining(now_ms()).min(LONGEST_SLEEP));
+                        expiry_timer.as_mut().reset(Instant::now() + peer.remaining(now_ms()).min(LONGEST_SLEEP));
                         continue;
                     }
                     // A peer that renewed in time has long since moved to a new connection. Let the calls in
@@ -309,8 +312,8 @@ fn set_windows(connection: &quinn::Connection, window: u64) {
 /// The peer that makes a call, with the call's reservation.
 struct Caller {
     peer: Peer,
-    client: Client,
-    _place: Reservation<Holder>,
+    budget: PrincipalBudget,
+    _reservation: Reservation<Holder>,
 }
 
 /// Rejects a call that exceeds a limit, without reading its request.
@@ -319,7 +322,7 @@ async fn refuse_call(replier: Replier, receive: RecvStream, busy: RpcError) {
     let _ = tokio::time::timeout(REJECT_TIMEOUT, replier.send(Err(busy))).await;
 }
 
-async fn serve_call_in_time<H: Handler>(
+async fn serve_call_with_timeout<H: Handler>(
     replier: Replier,
     receive: RecvStream,
     caller: Caller,
@@ -342,15 +345,15 @@ async fn serve_call<H: Handler>(
 ) {
     let Caller {
         peer,
-        client,
-        _place,
+        budget: client,
+        _reservation: _place,
     } = caller;
 
     let reading = replier.reporting(progress::timeout(
         HEADER_TIMEOUT,
         read_request(&mut receive, &client),
     ));
-    let Header {
+    let RequestHeader {
         request,
         memory: _memory,
         trace,
@@ -373,7 +376,7 @@ async fn serve_call<H: Handler>(
     }
 
     let _frame = Frame::with_peer(kind.as_str(), peer.node.as_str());
-    let (about, span) = wmall_traces::answer(kind.as_str(), &peer.actor(), trace);
+    let (request_span, span) = wmall_traces::answer(kind.as_str(), &peer.actor(), trace);
     // A handler's future is kilobytes large. Boxing it avoids a copy for each future that wraps it.
     let handling = Box::pin(handler.handle(Incoming {
         peer,
@@ -381,12 +384,12 @@ async fn serve_call<H: Handler>(
         body: Body::new(receive),
         replier,
     }));
-    handling.instrument(span).instrument(about).await;
+    handling.instrument(span).instrument(request_span).await;
 }
 
 /// A decoded request, with the trace context and the forwarding flag that preceded it on the
 /// stream.
-struct Header {
+struct RequestHeader {
     request: Request,
     /// The memory reservation for the header. Held until the call ends.
     memory: Reservation<Holder>,
@@ -398,7 +401,10 @@ struct Header {
 ///
 /// The declared length alone reserves nothing: memory is reserved one step at a time, just before that step
 /// is read.
-async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Header, RpcError> {
+async fn read_request(
+    receive: &mut RecvStream,
+    budget: &PrincipalBudget,
+) -> Result<RequestHeader, RpcError> {
     let bad = |why: String| RpcError::new(ErrorCode::BadRequest, why);
     let mut prefix = [0u8; 4];
     receive
@@ -429,23 +435,23 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
     }
 
     let length = codec::check_frame_length(prefix).map_err(|e| bad(e.to_string()))?;
-    let place = client.header();
-    let mut room = FREE_HEADER;
+    let memory = budget.header_reservation();
+    let mut allowed_bytes = FREE_HEADER_BYTES;
     let mut meter = Meter::default();
-    let mut bytes = Vec::with_capacity(length.min(room));
+    let mut bytes = Vec::with_capacity(length.min(allowed_bytes));
 
     while bytes.len() < length {
-        if bytes.len() == room {
-            let step = HEADER_STEP.min(length - room);
-            place
+        if bytes.len() == allowed_bytes {
+            let step = HEADER_STEP.min(length - allowed_bytes);
+            memory
                 .grow(step as u64)
-                .map_err(|refusal| client.header_limit_error(refusal))?;
+                .map_err(|refusal| budget.header_limit_error(refusal))?;
             bytes.reserve_exact(step);
-            room += step;
+            allowed_bytes += step;
         }
 
         let part = receive
-            .read_more(length.min(room) - bytes.len())
+            .read_more(length.min(allowed_bytes) - bytes.len())
             .await
             .map_err(|e| bad(e.to_string()))?;
         meter.add(part.len());
@@ -453,9 +459,9 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
     }
 
     let request = codec::decode(&bytes).map_err(|e| bad(e.to_string()))?;
-    Ok(Header {
+    Ok(RequestHeader {
         request,
-        memory: place,
+        memory,
         trace,
         may_forward,
     })

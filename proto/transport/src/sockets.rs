@@ -19,7 +19,7 @@ pub struct Sockets {
     pub main: quinn::Endpoint,
     /// The smaller of the main socket's send and receive buffer sizes, in bytes.
     pub buffer_bytes: usize,
-    other: Mutex<Option<quinn::Endpoint>>,
+    other_family: Mutex<Option<quinn::Endpoint>>,
     /// Secret for stateless resets. `None` for a process without an identity.
     resets: Option<ResetSecret>,
 }
@@ -29,7 +29,7 @@ fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::
     let socket = tuning::bind(address)?;
     let port = socket.socket.local_addr()?.port();
     let mut config = resets.map_or_else(ephemeral_config, |resets| resets.endpoint_config(port));
-    tuning::take_large_datagrams(&mut config);
+    tuning::accept_large_datagrams(&mut config);
 
     let wrapped = TokioRuntime.wrap_udp_socket(socket.socket)?;
     let runtime = Arc::new(TokioRuntime);
@@ -60,7 +60,7 @@ impl Sockets {
         Ok(Self {
             main,
             buffer_bytes,
-            other: Mutex::default(),
+            other_family: Mutex::default(),
             resets,
         })
     }
@@ -81,7 +81,10 @@ impl Sockets {
             return Ok(self.main.clone());
         }
 
-        let mut other = self.other.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut other = self
+            .other_family
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if let Some(other) = &*other {
             return Ok(other.clone());
         }
@@ -99,7 +102,7 @@ impl Sockets {
     /// Closes all connections and waits for the peers to be notified.
     pub async fn close(&self) {
         let other = self
-            .other
+            .other_family
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
@@ -118,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wildcard_of_ipv6_reaches_both_families() {
+    fn ipv6_wildcard_reaches_both_families() {
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();
         for (bound, peer, expected) in [
             ("0.0.0.0", "10.0.0.1", true),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quinn::{ConnectionError, ReadError, WriteError};
 
-use crate::tcp_framing::{Closed, FrameReceiver, FrameSender};
+use crate::tcp_framing::{FrameReceiver, FrameSender, TcpClosed};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StreamError {
@@ -12,7 +12,7 @@ pub(crate) enum StreamError {
     #[error(transparent)]
     Write(#[from] WriteError),
     #[error(transparent)]
-    Tcp(#[from] Closed),
+    Tcp(#[from] TcpClosed),
     #[error("the message is truncated")]
     Truncated,
 }
@@ -84,20 +84,20 @@ pub(crate) enum RecvStream {
 }
 
 impl RecvStream {
-    /// Returns up to `most` bytes, or `None` at the end. Cancel-safe.
-    pub(crate) async fn read(&mut self, most: usize) -> Result<Option<Bytes>, StreamError> {
+    /// Returns up to `max_bytes` bytes, or `None` at the end. Cancel-safe.
+    pub(crate) async fn read(&mut self, max_bytes: usize) -> Result<Option<Bytes>, StreamError> {
         match self {
             Self::Quic(stream) => Ok(stream
-                .read_chunk(most, true)
+                .read_chunk(max_bytes, true)
                 .await?
                 .map(|chunk| chunk.bytes)),
-            Self::Tcp(stream) => Ok(stream.read(most).await?),
+            Self::Tcp(stream) => Ok(stream.read(max_bytes).await?),
         }
     }
 
     /// Like [`Self::read`], but the end of the stream is an error.
-    pub(crate) async fn read_more(&mut self, most: usize) -> Result<Bytes, StreamError> {
-        self.read(most).await?.ok_or(StreamError::Truncated)
+    pub(crate) async fn read_more(&mut self, max_bytes: usize) -> Result<Bytes, StreamError> {
+        self.read(max_bytes).await?.ok_or(StreamError::Truncated)
     }
 
     pub(crate) async fn read_exact(&mut self, mut buffer: &mut [u8]) -> Result<(), StreamError> {

@@ -24,7 +24,7 @@ pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) type TcpConnection = TlsStream<BufReader<TcpStream>>;
 
-pub(crate) fn prepare(socket: TcpStream) -> io::Result<BufReader<TcpStream>> {
+pub(crate) fn prepare_socket(socket: TcpStream) -> io::Result<BufReader<TcpStream>> {
     socket.set_nodelay(true)?;
     Ok(BufReader::with_capacity(READ_BUFFER, socket))
 }
@@ -43,7 +43,7 @@ pub(crate) async fn receive_greeting(connection: &mut TcpConnection) -> io::Resu
 
 #[derive(Debug, thiserror::Error)]
 #[error("the TCP connection was closed")]
-pub(crate) struct Closed;
+pub(crate) struct TcpClosed;
 
 /// The outgoing direction of a call. Dropping it ends the direction.
 pub(crate) struct FrameSender {
@@ -53,11 +53,11 @@ pub(crate) struct FrameSender {
 
 impl FrameSender {
     /// Takes one frame from the start of `bytes`, and returns its length. Cancel-safe.
-    pub(crate) async fn write_some(&mut self, bytes: &mut Bytes) -> Result<usize, Closed> {
+    pub(crate) async fn write_some(&mut self, bytes: &mut Bytes) -> Result<usize, TcpClosed> {
         let length = bytes.len().min(MAX_FRAME);
         if length > 0 {
-            let frames = self.frames.as_ref().ok_or(Closed)?;
-            let permit = frames.reserve().await.map_err(|_| Closed)?;
+            let frames = self.frames.as_ref().ok_or(TcpClosed)?;
+            let permit = frames.reserve().await.map_err(|_| TcpClosed)?;
             permit.send(bytes.split_to(length));
         }
         Ok(length)
@@ -88,21 +88,21 @@ pub(crate) struct FrameReceiver {
 }
 
 impl FrameReceiver {
-    /// Returns up to `most` bytes, or `None` at the end. Cancel-safe.
-    pub(crate) async fn read(&mut self, most: usize) -> Result<Option<Bytes>, Closed> {
+    /// Returns up to `max_bytes` bytes, or `None` at the end. Cancel-safe.
+    pub(crate) async fn read(&mut self, max_bytes: usize) -> Result<Option<Bytes>, TcpClosed> {
         if self.unread.is_empty() && !self.has_ended {
-            self.unread = self.parts.recv().await.ok_or(Closed)?;
+            self.unread = self.parts.recv().await.ok_or(TcpClosed)?;
             self.has_ended = self.unread.is_empty();
         }
 
-        let length = most.min(self.unread.len());
+        let length = max_bytes.min(self.unread.len());
         Ok((!self.has_ended).then(|| self.unread.split_to(length)))
     }
 }
 
 /// Limits on draining a call that was dropped locally. Past either limit, the connection is closed and not reused.
 #[derive(Clone, Copy)]
-pub(crate) struct Linger {
+pub(crate) struct DrainLimits {
     pub(crate) time: Duration,
     pub(crate) discarded_bytes: usize,
 }
@@ -149,7 +149,7 @@ impl Exchange {
     pub(crate) async fn run(
         self,
         connection: &mut TcpConnection,
-        linger: Linger,
+        linger: DrainLimits,
     ) -> io::Result<()> {
         let Self {
             outgoing,
@@ -159,7 +159,7 @@ impl Exchange {
         widen_send_buffer(connection);
         let (reader, writer) = tokio::io::split(connection);
 
-        let moving = async {
+        let transfer = async {
             // The response may still be readable after a write has failed.
             let writing = async { Ok(write_frames(writer, outgoing).await) };
             let reading = read_frames(reader, incoming, linger.discarded_bytes);
@@ -175,7 +175,7 @@ impl Exchange {
             // A reset must not be followed by the frame that marks a complete body.
             biased;
             () = abandoned => Err(io::ErrorKind::ConnectionAborted.into()),
-            moved = moving => moved,
+            moved = transfer => moved,
         }
     }
 }
@@ -208,11 +208,11 @@ async fn write_frames(
 }
 
 /// Forwards incoming frames to `parts` until the empty frame that ends the direction. If the
-/// receiver has been dropped, discards up to `may_discard` bytes and then fails.
+/// receiver has been dropped, discards up to `discard_budget` bytes and then fails.
 async fn read_frames(
     mut reader: impl AsyncRead + Unpin,
     parts: mpsc::Sender<Bytes>,
-    mut may_discard: usize,
+    mut discard_budget: usize,
 ) -> io::Result<()> {
     loop {
         let mut left = reader.read_u32_le().await? as usize;
@@ -232,23 +232,23 @@ async fn read_frames(
 
             match permit {
                 Ok(permit) => permit.send(part),
-                Err(_) if part.len() <= may_discard => may_discard -= part.len(),
+                Err(_) if part.len() <= discard_budget => discard_budget -= part.len(),
                 Err(_) => return Err(io::ErrorKind::ConnectionAborted.into()),
             }
         }
     }
 }
 
-/// Reads up to `most` bytes, but waits only for the first byte, so that timeouts see the progress
+/// Reads up to `max_bytes` bytes, but waits only for the first byte, so that timeouts see the progress
 /// of a slow link.
 async fn read_available(
     reader: &mut (impl AsyncRead + Unpin),
     buffer: &mut BytesMut,
-    most: usize,
+    max_bytes: usize,
 ) -> io::Result<Bytes> {
-    let mut space = (&mut *buffer).limit(most);
+    let mut space = (&mut *buffer).limit(max_bytes);
     while space.has_remaining_mut() {
-        let has_bytes = space.remaining_mut() < most;
+        let has_bytes = space.remaining_mut() < max_bytes;
         let count = tokio::select! {
             biased;
             count = reader.read_buf(&mut space) => count?,

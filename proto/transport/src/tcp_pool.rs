@@ -21,13 +21,14 @@ use wmall_proto::identity::Revocation;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::{DataRequest, Request};
 
-use crate::measure::allowance;
+use crate::measure::retransmission_allowance;
 use crate::stream::{RecvStream, SendStream};
 use crate::target::Target;
 use crate::tcp_framing::{
-    Exchange, Linger, SETUP_TIMEOUT, TcpConnection, prepare, receive_greeting, send_greeting,
+    DrainLimits, Exchange, SETUP_TIMEOUT, TcpConnection, prepare_socket, receive_greeting,
+    send_greeting,
 };
-use crate::tls::{DATA_PATH_VERSION, tcp_peer, version};
+use crate::tls::{DATA_PATH_VERSION, negotiated_version, tcp_peer};
 
 /// Minimum body size for TCP. Smaller bodies stay on QUIC.
 const MIN_BULK_BYTES: u64 = 192 << 10;
@@ -38,7 +39,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time after a failed dial during which no new dial is attempted.
 const BACKOFF: Duration = Duration::from_secs(10);
 /// Limits on draining a cancelled download. Beyond them, closing the connection and dialling again is cheaper.
-const LINGER: Linger = Linger {
+const LINGER: DrainLimits = DrainLimits {
     time: Duration::from_secs(1),
     discarded_bytes: 1 << 20,
 };
@@ -121,8 +122,8 @@ impl TcpPool {
         request: &Request,
     ) -> Option<(SendStream, RecvStream)> {
         if body_bytes(request) < MIN_BULK_BYTES
-            || version(quic) < DATA_PATH_VERSION
-            || !allowance(quic).is_zero()
+            || negotiated_version(quic) < DATA_PATH_VERSION
+            || !retransmission_allowance(quic).is_zero()
         {
             return None;
         }
@@ -187,8 +188,11 @@ impl TcpPool {
     async fn dial(&self, target: &Target, address: SocketAddr) -> io::Result<TcpConnection> {
         let name = ServerName::try_from(target.node.to_string()).map_err(io::Error::other)?;
         let socket = TcpStream::connect((address.ip().to_canonical(), address.port())).await?;
-        let mut connection =
-            TcpConnection::from(self.connector.connect(name, prepare(socket)?).await?);
+        let mut connection = TcpConnection::from(
+            self.connector
+                .connect(name, prepare_socket(socket)?)
+                .await?,
+        );
 
         let is_target = tcp_peer(connection.get_ref().1).is_some_and(|peer| {
             peer.cluster == self.cluster

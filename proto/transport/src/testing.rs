@@ -21,7 +21,7 @@ use crate::serve::{Handler, Incoming};
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 /// Validity period of test certificates.
-pub(crate) const LIFE: Duration = Duration::from_secs(30 * 86_400);
+pub(crate) const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 
 /// A request without parameters.
 pub(crate) const STATUS: Request = Request::Metadata(MetadataRequest::Status);
@@ -42,17 +42,17 @@ impl TestCluster {
     }
 
     /// Returns the path of a subdirectory, without creating it.
-    pub(crate) fn folder(&self, name: &str) -> PathBuf {
+    pub(crate) fn directory(&self, name: &str) -> PathBuf {
         self.root.path().join(name)
     }
 
     /// Issues an identity at time `now` and returns its directory.
     pub(crate) fn issue(&self, role: Role, name: &str, now: SystemTime) -> PathBuf {
-        let folder = self.folder(name);
+        let directory = self.directory(name);
         self.issuer()
-            .issue_at(&folder, &subject(role, name), now)
+            .issue_at(&directory, &subject(role, name), now)
             .unwrap();
-        folder
+        directory
     }
 
     /// Issues an identity at the current time and loads it.
@@ -65,7 +65,7 @@ pub(crate) fn subject(role: Role, name: &str) -> Subject {
     Subject {
         role,
         node: NodeName::new(name).unwrap(),
-        lifetime: LIFE,
+        lifetime: CERTIFICATE_LIFETIME,
         map_version: 0,
     }
 }
@@ -76,27 +76,27 @@ pub(crate) fn loopback() -> SocketAddr {
 
 /// A handler that returns the same response to every call and counts the calls.
 pub(crate) struct FixedResponder {
-    answer: Result<Response, RpcError>,
-    asked: AtomicUsize,
+    response: Result<Response, RpcError>,
+    call_count: AtomicUsize,
 }
 
 impl FixedResponder {
-    pub(crate) fn new(answer: Result<Response, RpcError>) -> Arc<Self> {
+    pub(crate) fn new(response: Result<Response, RpcError>) -> Arc<Self> {
         Arc::new(Self {
-            answer,
-            asked: AtomicUsize::new(0),
+            response,
+            call_count: AtomicUsize::new(0),
         })
     }
 
-    pub(crate) fn asked(&self) -> usize {
-        self.asked.load(Ordering::SeqCst)
+    pub(crate) fn call_count(&self) -> usize {
+        self.call_count.load(Ordering::SeqCst)
     }
 }
 
 impl Handler for FixedResponder {
     async fn handle(&self, call: Incoming) {
-        self.asked.fetch_add(1, Ordering::SeqCst);
-        call.replier.send(self.answer.clone()).await;
+        self.call_count.fetch_add(1, Ordering::SeqCst);
+        call.replier.send(self.response.clone()).await;
     }
 }
 

@@ -51,7 +51,7 @@ fn protocols() -> Vec<Vec<u8>> {
 }
 
 /// Returns the version of the wire protocol that a connection has negotiated.
-pub(crate) fn version(connection: &quinn::Connection) -> u16 {
+pub(crate) fn negotiated_version(connection: &quinn::Connection) -> u16 {
     let data = connection
         .handshake_data()
         .and_then(|data| data.downcast::<HandshakeData>().ok());

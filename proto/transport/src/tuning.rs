@@ -110,7 +110,7 @@ pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
         return UdpSocket::bind(address);
     }
 
-    let both = || {
+    let bind_dual_stack = || {
         let socket = rustix::net::socket_with(
             AddressFamily::INET6,
             SocketType::DGRAM,
@@ -122,7 +122,7 @@ pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
         Ok(UdpSocket::from(socket))
     };
 
-    match both() {
+    match bind_dual_stack() {
         Err(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL) => {
             UdpSocket::bind((std::net::Ipv4Addr::UNSPECIFIED, v6.port()))
         }
@@ -131,7 +131,7 @@ pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
 }
 
 /// Allows the endpoint to receive datagrams of the maximum UDP size.
-pub(crate) fn take_large_datagrams(config: &mut EndpointConfig) {
+pub(crate) fn accept_large_datagrams(config: &mut EndpointConfig) {
     // Cannot fail: the value is within the range that the setter accepts.
     let _ = config.max_udp_payload_size(MAX_DATAGRAM);
 }
@@ -185,7 +185,7 @@ fn set_path(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
             .keep_alive_interval(Some(REMOTE_KEEP_ALIVE))
             // Streams take turns, so that each makes progress and none waits behind a large one.
             .send_fairness(true)
-            .congestion_controller_factory(Arc::new(crate::congestion::Factory));
+            .congestion_controller_factory(Arc::new(crate::congestion::BoundedCubicFactory));
     }
 }
 
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn windows_shrink_with_a_holder_s_connections_and_with_everybody_s() {
+    fn initial_window_shrinks_with_connection_count() {
         const MIB: u64 = 1 << 20;
         let first = |own, all| first_window_of(own, all);
         assert_eq!(
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn windows_that_are_measured_again_are_equal_shares_and_whole_when_the_others_are_gone() {
+    fn recomputed_windows_are_equal_shares() {
         const MIB: u64 = 1 << 20;
         assert_eq!(
             (window_of(0, 0), window_of(1, 1), window_of(1, 8)),

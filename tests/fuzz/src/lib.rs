@@ -26,7 +26,7 @@ pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
 pub const TARGETS: [Target; 13] = [
-    ("codec", frames_and_answers),
+    ("codec", frames_and_responses),
     ("request", every_request),
     ("journal", journal),
     ("segment", segment),
@@ -35,7 +35,7 @@ pub const TARGETS: [Target; 13] = [
     ("consensus", consensus),
     ("ledger", ledger),
     ("validator", wmall_chain::read_any_frame),
-    ("rpc", calls),
+    ("rpc", rpc_calls),
     ("contract", contract),
     ("sealed", sealed),
     ("zero_knowledge", zero_knowledge),
@@ -108,7 +108,7 @@ pub fn zero_knowledge(bytes: &[u8]) {
 }
 
 /// Decodes arbitrary bytes as a frame, a request and a response. Whatever decodes must round-trip.
-pub fn frames_and_answers(bytes: &[u8]) {
+pub fn frames_and_responses(bytes: &[u8]) {
     if let Some((prefix, body)) = bytes.split_first_chunk::<4>()
         && let Ok(length) = codec::check_frame_length(*prefix)
     {
@@ -120,11 +120,11 @@ pub fn frames_and_answers(bytes: &[u8]) {
         assert_eq!(codec::encode(&request), bytes);
     }
 
-    if let Ok(answer) = codec::decode::<Result<Response, RpcError>>(bytes) {
-        let again = codec::encode(&answer);
+    if let Ok(response) = codec::decode::<Result<Response, RpcError>>(bytes) {
+        let again = codec::encode(&response);
         assert_eq!(
             codec::decode::<Result<Response, RpcError>>(&again),
-            Ok(answer)
+            Ok(response)
         );
     }
 }
@@ -148,7 +148,7 @@ pub fn every_request(bytes: &[u8]) {
 /// Overwrites part of a journal segment with arbitrary bytes. Opening must fail or recover all earlier
 /// records.
 pub fn journal(bytes: &[u8]) {
-    let Some((at, junk)) = place(bytes) else {
+    let Some((at, junk)) = split_offset(bytes) else {
         return;
     };
 
@@ -196,10 +196,10 @@ pub fn journal(bytes: &[u8]) {
     if opened.is_ok() {
         // Records that end before the corruption were acknowledged and are intact, so a journal that opens
         // must replay them in order.
-        let whole = ends.iter().filter(|end| **end <= at as u64).count();
-        let expected: Vec<Vec<u8>> = (0..whole as u8).map(|n| vec![n]).collect();
+        let intact = ends.iter().filter(|end| **end <= at as u64).count();
+        let expected: Vec<Vec<u8>> = (0..intact as u8).map(|n| vec![n]).collect();
         assert_eq!(
-            seen.get(..whole),
+            seen.get(..intact),
             Some(&expected[..]),
             "records before offset {at}"
         );
@@ -208,13 +208,13 @@ pub fn journal(bytes: &[u8]) {
 
 /// Overwrites part of a data disk's segment with arbitrary bytes, and scans it.
 pub fn segment(bytes: &[u8]) {
-    if let Some((at, junk)) = place(bytes) {
+    if let Some((at, junk)) = split_offset(bytes) {
         wmall_data_node::scan_any_segment(at, junk);
     }
 }
 
 /// Splits fuzzer input into an offset and the bytes to write there.
-fn place(bytes: &[u8]) -> Option<(u16, &[u8])> {
+fn split_offset(bytes: &[u8]) -> Option<(u16, &[u8])> {
     let (at, junk) = bytes.split_first_chunk::<2>()?;
     Some((u16::from_le_bytes(*at), junk))
 }
@@ -282,7 +282,7 @@ pub fn ledger(bytes: &[u8]) {
         (genesis.id(), genesis.state().expect("a good one"))
     });
 
-    if let Ok(transaction) = Transaction::check(bytes, id, &Anybody) {
+    if let Ok(transaction) = Transaction::check(bytes, id, &FakeCrypto) {
         assert_eq!(wmall_ledger::encode(&transaction), bytes);
 
         let sequence = Sequence(1);
@@ -325,26 +325,26 @@ pub fn ledger(bytes: &[u8]) {
 }
 
 /// Sends arbitrary bytes to a validator's RPC interface, which must always respond.
-pub fn calls(bytes: &[u8]) {
+pub fn rpc_calls(bytes: &[u8]) {
     static VALIDATOR: OnceLock<(tempfile::TempDir, Interface)> = OnceLock::new();
     let (_, interface) = VALIDATOR.get_or_init(|| {
-        let folder = tempfile::tempdir().expect("a folder");
-        let interface = Interface::new(folder.path(), &small_genesis()).expect("a validator");
-        (folder, interface)
+        let dir = tempfile::tempdir().expect("a folder");
+        let interface = Interface::new(dir.path(), &small_genesis()).expect("a validator");
+        (dir, interface)
     });
     interface.answer(bytes);
 }
 
 /// Accepts every signature, so that the fuzzer reaches the code after verification, and signs with zeros.
-struct Anybody;
+struct FakeCrypto;
 
-impl Checker for Anybody {
+impl Checker for FakeCrypto {
     fn check(&self, _: &PublicKey, _: &[u8], _: &Signature) -> bool {
         true
     }
 }
 
-impl Signer for Anybody {
+impl Signer for FakeCrypto {
     fn sign(&self, _: &[u8]) -> Signature {
         [0; 64]
     }
@@ -363,8 +363,9 @@ pub fn consensus(bytes: &[u8]) {
         return;
     };
 
-    let mut memory = Durable::new(set);
-    let Ok(mut replica) = Rbft::new(chain, config, (own, Box::new(Anybody)), memory.clone()) else {
+    let mut durable = Durable::new(set);
+    let Ok(mut replica) = Rbft::new(chain, config, (own, Box::new(FakeCrypto)), durable.clone())
+    else {
         return;
     };
 
@@ -378,16 +379,16 @@ pub fn consensus(bytes: &[u8]) {
     // Simulated host behaviour: whether a stored batch is reported as already executed, and whether a state
     // sync succeeds.
     let mut done = false;
-    let mut finds = false;
+    let mut sync_succeeds = false;
     // The fuzzer cannot guess the replica's request nonces, so some responses are patched with the latest
     // one.
-    let mut asked = Nonce(0);
+    let mut latest_nonce = Nonce(0);
 
     loop {
         while let Some(input) = inputs.pop() {
             for output in replica.step(Time(now), input) {
                 match output {
-                    Output::Persist(record) => memory.apply(&record),
+                    Output::Persist(record) => durable.apply(&record),
                     Output::StoreBatch(digest, _) => {
                         inputs.push(Input::BatchStored { digest, done })
                     }
@@ -400,7 +401,7 @@ pub fn consensus(bytes: &[u8]) {
                             done: Vec::new(),
                         });
                     }
-                    Output::SyncState(certificate) if finds => {
+                    Output::SyncState(certificate) if sync_succeeds => {
                         inputs.push(Input::StateSynced {
                             certificate,
                             change: None,
@@ -411,7 +412,7 @@ pub fn consensus(bytes: &[u8]) {
                         if let Message::Negotiate { nonce, .. }
                         | Message::RecoveryInit { nonce, .. } = &message
                         {
-                            asked = *nonce;
+                            latest_nonce = *nonce;
                         }
                         assert_eq!(
                             Message::decode(&message.encode()),
@@ -425,15 +426,16 @@ pub fn consensus(bytes: &[u8]) {
         }
 
         // Each message has a header: the sender and flags, a delay, and a two-byte length.
-        let Some((&[who, wait, low, high], more)) = rest.split_first_chunk::<4>() else {
+        let Some((&[sender_and_flags, wait, low, high], more)) = rest.split_first_chunk::<4>()
+        else {
             return;
         };
         let (message, more) =
             more.split_at(usize::from(u16::from_le_bytes([low, high])).min(more.len()));
         rest = more;
         now += u64::from(wait) * 20;
-        done = who & 0x80 != 0;
-        finds = who & 0x40 != 0;
+        done = sender_and_flags & 0x80 != 0;
+        sync_succeeds = sender_and_flags & 0x40 != 0;
         inputs.push(Input::Tick);
 
         let Ok(mut decoded) = Message::decode(message) else {
@@ -441,22 +443,22 @@ pub fn consensus(bytes: &[u8]) {
         };
         assert_eq!(decoded.encode(), message);
         if let Message::Negotiated { nonce, .. } | Message::Recovery { nonce, .. } = &mut decoded
-            && who & 0x20 == 0
+            && sender_and_flags & 0x20 == 0
         {
-            *nonce = asked;
+            *nonce = latest_nonce;
         }
 
         let max_batches = config.max_batches;
         let window = config.window();
         let rules = Rules {
             chain: &chain,
-            sets: &memory.sets,
-            checker: &Anybody,
+            sets: &durable.sets,
+            checker: &FakeCrypto,
             max_batches,
             window,
         };
         let from = keys
-            .get(usize::from(who) % keys.len())
+            .get(usize::from(sender_and_flags) % keys.len())
             .copied()
             .unwrap_or(own);
         if let Ok(verified) = verify(rules, from, decoded) {
@@ -470,8 +472,8 @@ pub fn consensus(bytes: &[u8]) {
 pub fn contract(bytes: &[u8]) {
     use wmall_wasm::{Function, Host, Program, Stop};
 
-    struct Left(u64);
-    impl Host for Left {
+    struct MeteredHost(u64);
+    impl Host for MeteredHost {
         fn charge(&mut self, work: u64) -> Result<u64, Stop> {
             self.0 = self.0.checked_sub(work).ok_or(Stop)?;
             Ok(self.0)
@@ -488,7 +490,7 @@ pub fn contract(bytes: &[u8]) {
 
     let program = Program::compile(bytes).unwrap();
     for method in &module.methods {
-        let [first, second] = [0; 2].map(|_| program.run(Some(method), &mut Left(5000)));
+        let [first, second] = [0; 2].map(|_| program.run(Some(method), &mut MeteredHost(5000)));
         assert!(first == second && (first.result.is_err() || first.steps <= 40_000));
     }
 }

@@ -13,18 +13,18 @@ use super::*;
 
 const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];
 
-struct Net {
+struct ArchivedChain {
     cluster: Cluster,
-    members: Vec<String>,
-    long: String,
-    short: String,
+    metadata_nodes: Vec<String>,
+    long_bucket: String,
+    short_bucket: String,
     /// The hash of each block that was reported to a client as final, by height.
-    told: BTreeMap<u64, Value>,
+    final_hashes: BTreeMap<u64, Value>,
     /// The validators that have been restored from a backup.
     rolled_back: BTreeSet<&'static str>,
 }
 
-impl Net {
+impl ArchivedChain {
     fn up(members: usize, options: &[&str]) -> Self {
         let count = members.to_string();
         let chain = ["--validators", "4", "--segment-blocks", "20"];
@@ -37,7 +37,7 @@ impl Net {
             .concat(),
         );
 
-        let id = GenesisFiles::new(&cluster.folder().join("genesis"))
+        let id = GenesisFiles::new(&cluster.devnet_dir().join("genesis"))
             .load()
             .unwrap()
             .id();
@@ -47,10 +47,10 @@ impl Net {
 
         Self {
             cluster,
-            members,
-            long,
-            short,
-            told: BTreeMap::new(),
+            metadata_nodes: members,
+            long_bucket: long,
+            short_bucket: short,
+            final_hashes: BTreeMap::new(),
             rolled_back: BTreeSet::new(),
         }
     }
@@ -101,7 +101,10 @@ impl Net {
 
     /// Returns whether a validator's log ends with the error `unsafe` and the advice to rejoin.
     fn must_rejoin(&self, validator: &str) -> bool {
-        let path = self.cluster.folder().join(format!("logs/{validator}.log"));
+        let path = self
+            .cluster
+            .devnet_dir()
+            .join(format!("logs/{validator}.log"));
         let log = std::fs::read_to_string(path).unwrap();
         let last_run = log.rsplit("validator up").next().unwrap();
         last_run.contains("error[unsafe]") && last_run.contains("`wmall validator init --rejoin`")
@@ -110,20 +113,21 @@ impl Net {
     /// Waits until every validator has adopted the archive's blocks.
     fn wait_adopted(&self) {
         self.wait_all(|v| {
-            v["final_height"].as_u64() >= Some(self.top()) && v["adopting_height"].is_null()
+            v["final_height"].as_u64() >= Some(self.last_final_height())
+                && v["adopting_height"].is_null()
         });
     }
 
-    fn top(&self) -> u64 {
-        self.told.keys().next_back().copied().unwrap_or(0)
+    fn last_final_height(&self) -> u64 {
+        self.final_hashes.keys().next_back().copied().unwrap_or(0)
     }
 
     /// Submits one record, and remembers the hash of its final block.
-    fn pay(&mut self) {
+    fn submit_record(&mut self) {
         let (_, at) = grow_to(&self.cluster, 0);
         let hash = self.cluster.json(&["chain", "block", &at.to_string()])["hash"].clone();
         assert_eq!(
-            self.told.insert(at, hash),
+            self.final_hashes.insert(at, hash),
             None,
             "a second block {at} is final"
         );
@@ -132,15 +136,16 @@ impl Net {
     /// Submits transactions until the chain is past height `blocks`, then waits until all blocks are
     /// archived.
     fn grow_past(&mut self, blocks: u64) {
-        while self.top() <= blocks {
-            self.pay();
+        while self.last_final_height() <= blocks {
+            self.submit_record();
         }
         self.wait_archived();
     }
 
     fn wait_archived(&self) {
         self.wait_all(|v| {
-            v["persisted_height"] == v["height"] && v["height"].as_u64() >= Some(self.top())
+            v["persisted_height"] == v["height"]
+                && v["height"].as_u64() >= Some(self.last_final_height())
         });
     }
 
@@ -165,8 +170,12 @@ impl Net {
         found.unwrap()
     }
 
-    fn data(&self, node: &str) -> PathBuf {
-        self.cluster.folder().join("nodes").join(node).join("data")
+    fn data_dir(&self, node: &str) -> PathBuf {
+        self.cluster
+            .devnet_dir()
+            .join("nodes")
+            .join(node)
+            .join("data")
     }
 
     fn copy(from: &Path, to: &Path) {
@@ -183,18 +192,24 @@ impl Net {
 
     fn back_up_validators(&self) {
         self.each("stop", &VALIDATORS);
-        VALIDATORS
-            .iter()
-            .for_each(|v| Self::copy(&self.data(v), &self.data(v).with_extension("backup")));
+        VALIDATORS.iter().for_each(|v| {
+            Self::copy(
+                &self.data_dir(v),
+                &self.data_dir(v).with_extension("backup"),
+            )
+        });
         self.each("start", &VALIDATORS);
     }
 
     fn roll_back(&mut self, validators: &[&'static str]) {
         self.rolled_back.extend(validators);
         self.each("stop", validators);
-        validators
-            .iter()
-            .for_each(|v| Self::copy(&self.data(v).with_extension("backup"), &self.data(v)));
+        validators.iter().for_each(|v| {
+            Self::copy(
+                &self.data_dir(v).with_extension("backup"),
+                &self.data_dir(v),
+            )
+        });
 
         let net = self.cluster.path("net");
         let start = |validator: &str| {
@@ -221,20 +236,20 @@ impl Net {
     }
 
     fn restore_metadata(&self) {
-        self.each("stop", &self.members);
+        self.each("stop", &self.metadata_nodes);
 
-        let mut life = None;
-        for member in &self.members {
-            std::fs::remove_dir_all(self.data(member)).unwrap();
+        let mut incarnation = None;
+        for member in &self.metadata_nodes {
+            std::fs::remove_dir_all(self.data_dir(member)).unwrap();
             let config = self.cluster.node_config(member).display().to_string();
-            life = restore_member(
+            incarnation = restore_member(
                 &config,
                 &self.cluster.path("metadata.snap"),
-                life.as_deref(),
+                incarnation.as_deref(),
             );
         }
 
-        self.each("start", &self.members);
+        self.each("start", &self.metadata_nodes);
     }
 
     /// Retries `meta allow-deletion`, which succeeds once the validators have rewritten what the restore
@@ -249,7 +264,7 @@ impl Net {
     /// Deletes the newest archive file of a kind and restarts a validator, which must notice the gap. Waits
     /// until that file, or a newer one, is in the store again.
     fn delete_newest(&self, kind: Kind, restarted: &str) {
-        let Some(name) = files(&self.cluster, &self.short, kind).pop() else {
+        let Some(name) = files(&self.cluster, &self.short_bucket, kind).pop() else {
             return;
         };
         let removed = wmall(&[
@@ -257,7 +272,7 @@ impl Net {
             &self.cluster.config(),
             "rm",
             "--purge",
-            &format!("{}/{name}", self.short),
+            &format!("{}/{name}", self.short_bucket),
         ]);
         // The file may be gone already, since validators delete files that a newer one supersedes.
         assert!(
@@ -269,10 +284,10 @@ impl Net {
         self.each("stop", &[restarted]);
         self.each("start", &[restarted]);
         wait_until("the file is rewritten", LONG, || {
-            let segments = files(&self.cluster, &self.long, Kind::Segment)
+            let segments = files(&self.cluster, &self.long_bucket, Kind::Segment)
                 .into_iter()
                 .filter(|_| kind == Kind::Tail);
-            files(&self.cluster, &self.short, kind)
+            files(&self.cluster, &self.short_bucket, kind)
                 .into_iter()
                 .chain(segments)
                 .any(|found| found.last >= name.last)
@@ -301,7 +316,7 @@ impl Net {
     }
 
     fn assert_final_blocks_are_readable(&self) {
-        for (at, hash) in &self.told {
+        for (at, hash) in &self.final_hashes {
             assert_eq!(
                 &self.cluster.json(&["chain", "block", &at.to_string()])["hash"],
                 hash,
@@ -310,22 +325,26 @@ impl Net {
         }
 
         assert_eq!(
-            self.cluster
-                .json(&["chain", "audit", "--to", &self.top().to_string()])["blocks"],
-            self.top()
+            self.cluster.json(&[
+                "chain",
+                "audit",
+                "--to",
+                &self.last_final_height().to_string()
+            ])["blocks"],
+            self.last_final_height()
         );
     }
 }
 
 #[test]
 #[ignore = "test-all"]
-fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
-    let mut net = Net::up(1, &["--data", "3"]);
+fn pruned_segments_return_after_metadata_restore() {
+    let mut net = ArchivedChain::up(1, &["--data", "3"]);
     net.grow_past(0);
     net.back_up_metadata();
     net.grow_past(70);
     net.wait_all(|v| v["first_block"].as_u64() > Some(10));
-    let segments = files(&net.cluster, &net.long, Kind::Segment);
+    let segments = files(&net.cluster, &net.long_bucket, Kind::Segment);
 
     // Without data nodes the validators can find the gap but not repair it.
     let data = ["data-1", "data-2", "data-3"];
@@ -356,7 +375,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     config.remove("chain");
     let without_chain = net
         .cluster
-        .folder()
+        .devnet_dir()
         .join("store-only.toml")
         .display()
         .to_string();
@@ -374,7 +393,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     net.each("start", &data);
     net.allow_deletion();
     assert_eq!(
-        files(&net.cluster, &net.long, Kind::Segment)[..segments.len()],
+        files(&net.cluster, &net.long_bucket, Kind::Segment)[..segments.len()],
         segments
     );
     net.wait_archived();
@@ -384,7 +403,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
 
     // Rebuilding the transaction index reads the pruned blocks from the archive.
     net.each("stop", &VALIDATORS[..1]);
-    std::fs::remove_dir_all(net.data(VALIDATORS[0]).join("transactions")).unwrap();
+    std::fs::remove_dir_all(net.data_dir(VALIDATORS[0]).join("transactions")).unwrap();
     net.each("start", &VALIDATORS[..1]);
     wait_for(&net.cluster, VALIDATORS[0], |v| {
         v["first_indexed"] == 1 && v["first_block"].as_u64() > Some(10)
@@ -392,9 +411,9 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     let is_complete = |history: &Value| {
         history
             .as_array()
-            .is_some_and(|all| all.len() == net.told.len())
+            .is_some_and(|all| all.len() == net.final_hashes.len())
     };
-    net.cluster.wait_answer(
+    net.cluster.wait_json(
         &["chain", "history", "--topic", "t"],
         "the history is complete",
         LONG,
@@ -404,13 +423,13 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
 
 #[test]
 #[ignore = "test-all"]
-fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
-    let mut net = Net::up(1, &["--data", "3"]);
+fn rolled_back_validators_resume_from_archive() {
+    let mut net = ArchivedChain::up(1, &["--data", "3"]);
 
     // Force a view change, so that the backups are not from the first view.
     let first = [primary(&net.cluster).0];
     net.each("stop", &first);
-    net.pay();
+    net.submit_record();
     net.each("start", &first);
     net.wait_archived();
 
@@ -436,22 +455,22 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     net.assert_final_blocks_are_readable();
 
     net.resume();
-    net.grow_past(net.top());
+    net.grow_past(net.last_final_height());
 
     // Rolling one validator back to before the resume does not disturb the others.
     net.roll_back(&VALIDATORS[..1]);
     net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
-    net.grow_past(net.top());
+    net.grow_past(net.last_final_height());
     net.assert_final_blocks_are_readable();
 }
 
 /// Stops a validator that signed the change to the current view, but no certificate in the archive.
 /// Returns `None`, with all validators running, if a timeout has changed the view again.
-fn stop_a_signer_of_the_view(net: &mut Net) -> Option<&'static str> {
+fn stop_view_change_signer(net: &mut ArchivedChain) -> Option<&'static str> {
     // Replacing the primary needs a signed view change from each of the others.
     let (replaced, _) = primary(&net.cluster);
     net.cluster.devnet("kill", &replaced, &[]);
-    net.pay();
+    net.submit_record();
     let (current, view) = primary(&net.cluster);
     net.cluster.devnet("start", &replaced, &[]);
     net.wait_all(|v| v["state"] == "active" && v["view"].as_u64() >= Some(view));
@@ -462,12 +481,12 @@ fn stop_a_signer_of_the_view(net: &mut Net) -> Option<&'static str> {
         .into_iter()
         .find(|name| **name != replaced && **name != current)?;
     net.cluster.devnet("stop", signer, &[]);
-    net.pay();
+    net.submit_record();
     wait_until("only the last certificate is archived", LONG, || {
-        let certificates = files(&net.cluster, &net.short, Kind::Checkpoint);
+        let certificates = files(&net.cluster, &net.short_bucket, Kind::Checkpoint);
         certificates
             .first()
-            .is_some_and(|first| first.last.0 >= net.top())
+            .is_some_and(|first| first.last.0 >= net.last_final_height())
     });
 
     if status(&net.cluster)["view"] == view {
@@ -481,27 +500,27 @@ fn stop_a_signer_of_the_view(net: &mut Net) -> Option<&'static str> {
 
 #[test]
 #[ignore = "test-all"]
-fn rolled_back_validator_that_did_not_sign_the_archive_rejoins_by_its_remedy() {
-    let mut net = Net::up(1, &["--data", "3"]);
+fn rolled_back_non_signer_rejoins_manually() {
+    let mut net = ArchivedChain::up(1, &["--data", "3"]);
     net.grow_past(0);
     net.back_up_validators();
 
     let stale = (0..3)
-        .find_map(|_| stop_a_signer_of_the_view(&mut net))
+        .find_map(|_| stop_view_change_signer(&mut net))
         .unwrap();
 
     net.roll_back(&[stale]);
     net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
-    assert_eq!(said(&net.cluster, stale, "error[unsafe]"), 1);
+    assert_eq!(count_in_log(&net.cluster, stale, "error[unsafe]"), 1);
 
-    net.grow_past(net.top());
+    net.grow_past(net.last_final_height());
     net.assert_final_blocks_are_readable();
 }
 
 #[test]
 #[ignore = "test-all"]
-fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
-    let mut net = Net::up(1, &["--data", "1", "--scheme", "1x"]);
+fn fork_during_store_outage_stops_chain() {
+    let mut net = ArchivedChain::up(1, &["--data", "1", "--scheme", "1x"]);
     net.grow_past(0);
     net.back_up_validators();
     net.grow_past(60);
@@ -516,33 +535,33 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     net.wait_all(|v| v["first_block"].as_u64() <= Some(1));
 
     net.cluster.observe(|observer| observer.allow_forks(true));
-    net.each("stop", &net.members);
+    net.each("stop", &net.metadata_nodes);
     net.roll_back(&VALIDATORS);
     assert!(
-        grow_to(&net.cluster, 0).1 < net.top(),
+        grow_to(&net.cluster, 0).1 < net.last_final_height(),
         "the chain runs without its store"
     );
 
-    net.each("start", &net.members);
+    net.each("start", &net.metadata_nodes);
     net.wait_finding("CHAIN_FORKED");
     net.wait_all(|v| v["state"] == "forked");
     net.cluster.fails(&["chain", "audit"]).expect(4, "forked");
 
-    net.each("stop", &net.members);
+    net.each("stop", &net.metadata_nodes);
     net.each("stop", &VALIDATORS[..1]);
     net.each("start", &VALIDATORS[..1]);
     wait_for(&net.cluster, VALIDATORS[0], |v| v["state"] == "forked");
 
     // Follow the runbook's steps for keeping the archived history.
     net.each("stop", &VALIDATORS);
-    net.each("start", &net.members);
+    net.each("start", &net.metadata_nodes);
     VALIDATORS
         .iter()
         .for_each(|validator| net.cluster.devnet("start", validator, &["--wipe"]));
     net.cluster.observe(|observer| observer.allow_forks(false));
     net.wait_adopted();
     net.resume();
-    net.grow_past(net.top());
+    net.grow_past(net.last_final_height());
     net.assert_final_blocks_are_readable();
 }
 
@@ -552,7 +571,7 @@ fn final_blocks_survive_random_incidents() {
     let number = |name: &str, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
     let rounds = number("WMALL_ROUNDS", 3);
     let mut random = Rng::new(number("WMALL_SEED", 18));
-    let mut net = Net::up(3, &["--data", "5"]);
+    let mut net = ArchivedChain::up(3, &["--data", "5"]);
 
     let nodes =
         ["validator", "metadata", "data"].map(|role| (1..=3).map(move |n| format!("{role}-{n}")));
@@ -569,7 +588,7 @@ fn final_blocks_survive_random_incidents() {
             "kill", "kill", "backup", "restore", "rollback", "tail", "snapshot",
         ];
         let fault = faults[random.roll(faults.len() as u64) as usize];
-        eprintln!("{fault} at block {}", net.top());
+        eprintln!("{fault} at block {}", net.last_final_height());
         *counts.entry(fault).or_insert(0) += 1;
 
         match fault {
@@ -580,7 +599,7 @@ fn final_blocks_survive_random_incidents() {
                 let is_at_risk = net.findings().contains_key("CHAIN_AT_RISK");
                 net.cluster.devnet("kill", node, &[]);
                 if !is_at_risk {
-                    net.pay();
+                    net.submit_record();
                 }
                 net.cluster.devnet("start", node, &[]);
             }
@@ -606,7 +625,7 @@ fn final_blocks_survive_random_incidents() {
 
         net.wait_all(|v| {
             let is_settled = v["connected"] == 4 && v["adopting_height"].is_null();
-            is_settled && v["final_height"].as_u64() >= Some(net.top())
+            is_settled && v["final_height"].as_u64() >= Some(net.last_final_height())
         });
         net.assert_final_blocks_are_readable();
 
@@ -616,12 +635,12 @@ fn final_blocks_survive_random_incidents() {
             assert!(findings.contains_key("VALIDATOR_REJOINING"), "{findings:?}");
             net.resume();
         }
-        net.grow_past(net.top());
+        net.grow_past(net.last_final_height());
     }
 
     net.assert_final_blocks_are_readable();
     println!(
         "{counts:?}; {} blocks, none lost or contradicted",
-        net.top()
+        net.last_final_height()
     );
 }

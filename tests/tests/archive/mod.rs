@@ -16,16 +16,16 @@ use wmall_proto::rpc::Ack;
 use wmall_proto::{ErrorCode, Scheme};
 use wmall_rbft::{Sequence, Zip215};
 use wmall_rbft_sim::Rng;
-use wmall_tests::beside::Beside;
+use wmall_tests::beside::ExtraNode;
 use wmall_tests::byzantine::ByzantineNode;
 use wmall_tests::chain::ChainUsers;
 use wmall_tests::{Cluster, wait_until};
 
 const LONG: Duration = Duration::from_secs(120);
 /// Blocks per segment.
-const SEGMENT: u64 = 30;
+const SEGMENT_BLOCKS: u64 = 30;
 /// Blocks between state snapshots.
-const SNAPSHOT: u64 = 60;
+const SNAPSHOT_BLOCKS: u64 = 60;
 /// Duration of the storage outage.
 const OUTAGE: Duration = Duration::from_secs(65);
 /// Number of random transactions to verify offline.
@@ -33,7 +33,7 @@ const PROOFS: usize = 100;
 
 /// Starts a cluster with three replicas and three metadata nodes, so that any one node may fail.
 fn up(bound: &str, snapshot: u64) -> Cluster {
-    let segment = SEGMENT.to_string();
+    let segment = SEGMENT_BLOCKS.to_string();
     let snapshot = snapshot.to_string();
     let chain = [
         "--validators",
@@ -58,7 +58,7 @@ fn height(cluster: &Cluster, which: &str) -> u64 {
 /// Submits records until the chain reaches height `blocks`. Returns the last transaction's ID and height.
 fn grow_to(cluster: &Cluster, blocks: u64) -> (String, u64) {
     let key = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -107,13 +107,13 @@ fn next_writer(cluster: &Cluster) -> String {
 fn primary(cluster: &Cluster) -> (String, u64) {
     let now = status(cluster);
     let view = now["view"].as_u64().unwrap();
-    let is_it = |v: &&Value| v["seat"].as_u64() == Some(view % 4);
+    let is_primary = |v: &&Value| v["seat"].as_u64() == Some(view % 4);
     (
         now["validators"]
             .as_array()
             .unwrap()
             .iter()
-            .find(is_it)
+            .find(is_primary)
             .unwrap()["name"]
             .as_str()
             .unwrap()
@@ -134,16 +134,16 @@ fn has_status(cluster: &Cluster, validator: &str, holds: impl Fn(&Value) -> bool
 }
 
 /// Counts the occurrences of `what` in a validator's log.
-fn said(cluster: &Cluster, validator: &str, what: &str) -> usize {
-    let log = cluster.folder().join(format!("logs/{validator}.log"));
+fn count_in_log(cluster: &Cluster, validator: &str, what: &str) -> usize {
+    let log = cluster.devnet_dir().join(format!("logs/{validator}.log"));
     std::fs::read_to_string(log).unwrap().matches(what).count()
 }
 
 #[test]
 #[ignore = "test-all"]
-fn every_block_is_in_the_store_once_and_proves_itself() {
-    let cluster = up("1000", SNAPSHOT);
-    let genesis = GenesisFiles::new(&cluster.folder().join("genesis"))
+fn every_block_is_archived_once_and_verifiable() {
+    let cluster = up("1000", SNAPSHOT_BLOCKS);
+    let genesis = GenesisFiles::new(&cluster.devnet_dir().join("genesis"))
         .load()
         .unwrap();
     let id = genesis.id();
@@ -154,13 +154,13 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     .map(Result::unwrap);
 
     // Archiving continues after killing the next segment's writer, a data node and the metadata leader.
-    let (old, old_at) = grow_to(&cluster, SEGMENT);
+    let (old, old_at) = grow_to(&cluster, SEGMENT_BLOCKS);
     let leader = cluster.leader();
     let writer = next_writer(&cluster);
     for node in [&writer, "data-1", &leader] {
         cluster.devnet("kill", node, &[]);
     }
-    let (_, at) = grow_to(&cluster, 2 * SEGMENT + 15);
+    let (_, at) = grow_to(&cluster, 2 * SEGMENT_BLOCKS + 15);
     wait_until("two segments are archived", LONG, || {
         files(&cluster, long.as_str(), Kind::Segment).len() >= 2
     });
@@ -178,8 +178,8 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         };
         cluster.run(&["put", &junk, &format!("{bucket}/{name}")]);
     };
-    forge(long.as_str(), Kind::Segment, 20, 2 * SEGMENT - 10);
-    forge(long.as_str(), Kind::Segment, 20, 2 * SEGMENT);
+    forge(long.as_str(), Kind::Segment, 20, 2 * SEGMENT_BLOCKS - 10);
+    forge(long.as_str(), Kind::Segment, 20, 2 * SEGMENT_BLOCKS);
 
     for node in [&writer, "data-1", &leader] {
         cluster.devnet("start", node, &[]);
@@ -187,9 +187,9 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     // The writer is not far enough behind to need a snapshot. It fetches blocks from the archive
     // and skips the invalid files.
     wait_for(&cluster, &writer, |v| v["height"].as_u64() >= Some(at));
-    assert!(said(&cluster, &writer, "replayed blocks from the archive") > 0);
+    assert!(count_in_log(&cluster, &writer, "replayed blocks from the archive") > 0);
     assert_eq!(
-        said(
+        count_in_log(
             &cluster,
             &writer,
             "skipping an invalid segment in the archive"
@@ -202,7 +202,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let down = ["data-1", "data-2", "data-3", "data-4"];
     down.iter()
         .for_each(|node| cluster.devnet("kill", node, &[]));
-    let full = height(&cluster, "height") + SEGMENT;
+    let full = height(&cluster, "height") + SEGMENT_BLOCKS;
     grow_to(&cluster, full);
     assert!(height(&cluster, "persisted_height") < full);
 
@@ -218,7 +218,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     // Segments do not depend on which validator was the primary.
     let (primary, view) = primary(&cluster);
     cluster.devnet("kill", &primary, &[]);
-    let (transaction, at) = grow_to(&cluster, 4 * SEGMENT + 5);
+    let (transaction, at) = grow_to(&cluster, 4 * SEGMENT_BLOCKS + 5);
     assert!(self::primary(&cluster).1 > view);
     cluster.devnet("start", &primary, &[]);
     wait_until("all is archived", LONG, || {
@@ -282,7 +282,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
 
     // Ingesting a file twice stores its parts on the chain only once.
     let key = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -293,17 +293,18 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
 
     let growth = cluster.json(&["capacity", "forecast"])["chain"].clone();
     assert!(
-        growth["bytes_per_day"].as_u64() > Some(0) && growth["blocks"].as_u64() >= Some(SEGMENT),
+        growth["bytes_per_day"].as_u64() > Some(0)
+            && growth["blocks"].as_u64() >= Some(SEGMENT_BLOCKS),
         "{growth}"
     );
 
     // A wiped validator starts from the newest valid snapshot, even though a data node serves corrupt bytes.
     let newest = || files(&cluster, short.as_str(), Kind::Snapshot).pop();
     wait_until("two snapshots are archived", LONG, || {
-        newest().is_some_and(|name| name.last >= Sequence(2 * SNAPSHOT))
+        newest().is_some_and(|name| name.last >= Sequence(2 * SNAPSHOT_BLOCKS))
     });
     let newest_snapshot = newest().unwrap();
-    let beyond = newest_snapshot.last.0 + SNAPSHOT;
+    let beyond = newest_snapshot.last.0 + SNAPSHOT_BLOCKS;
     forge(short.as_str(), Kind::Snapshot, beyond, beyond);
 
     // Purge one of the snapshot's files, so that it must come from another validator.
@@ -328,7 +329,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     cluster.put(&path, &[&format!("{long}/{before}")]);
 
     cluster.devnet("kill", "validator-3", &[]);
-    let liar_name = asked_first(&cluster, &newest_snapshot.file.to_string());
+    let liar_name = first_read_node(&cluster, &newest_snapshot.file.to_string());
     let liar = ByzantineNode::instead_of(&cluster, &liar_name, &["wrong-bytes"]);
     cluster.devnet("start", "validator-3", &["--wipe"]);
     wait_for(&cluster, "validator-3", |v| {
@@ -337,16 +338,16 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
 
     // A validator that had not yet seen the file in the store may have uploaded it again.
     let is_back = files(&cluster, short.as_str(), Kind::History).contains(&history);
-    assert!(is_back || said(&cluster, "validator-3", "fetched it from a peer") > 0);
+    assert!(is_back || count_in_log(&cluster, "validator-3", "fetched it from a peer") > 0);
     assert!(
-        said(
+        count_in_log(
             &cluster,
             "validator-3",
             "restored the state from a snapshot in the archive"
         ) > 0
     );
     assert!(
-        said(
+        count_in_log(
             &cluster,
             "validator-3",
             "fails its hash check; trying another node"
@@ -356,7 +357,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     drop(liar);
     cluster.devnet("start", &liar_name, &[]);
     assert!(
-        said(
+        count_in_log(
             &cluster,
             "validator-3",
             "skipping an unusable snapshot in the archive"
@@ -371,14 +372,14 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
 
     // A segment's name contains its hash, so equal names mean that all validators produced the same bytes.
     wait_until("all make the same segment again", LONG, || {
-        grow_to(&cluster, height(&cluster, "height") + SEGMENT / 2);
+        grow_to(&cluster, height(&cluster, "height") + SEGMENT_BLOCKS / 2);
         let segments = files(&cluster, long.as_str(), Kind::Segment);
         let newest = segments
             .iter()
             .rfind(|name| name.file != junk_file)
             .unwrap()
             .to_string();
-        (1..=4).all(|n| said(&cluster, &format!("validator-{n}"), &newest) > 0)
+        (1..=4).all(|n| count_in_log(&cluster, &format!("validator-{n}"), &newest) > 0)
     });
 
     // The other validators prune archived blocks, and every block stays readable with its proof.
@@ -391,7 +392,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     );
 
     for (transaction, at) in [(&transaction, at), (&old, old_at)] {
-        let folder = export(&cluster, at);
+        let dir = export(&cluster, at);
         let height = at.to_string();
         let verify = [
             "chain",
@@ -399,7 +400,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
             "--height",
             &height,
             "--from",
-            &folder,
+            &dir,
             "--tx",
             transaction,
         ];
@@ -407,30 +408,33 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         cluster.run(&[&verify[..], &["--save", &trust]].concat());
         cluster.run(&[&verify[..], &["--trust", &trust]].concat());
 
-        let file = Path::new(&folder).join(format!("block-{at}.bin"));
+        let file = Path::new(&dir).join(format!("block-{at}.bin"));
         let bytes = std::fs::read(&file).unwrap();
         std::fs::write(&file, [&bytes[..], &[0]].concat()).unwrap();
         cluster.fails(&verify).expect(1, "bad_proof");
 
-        let ends = std::fs::read(Path::new(&folder).join("epochs.bin")).unwrap();
-        assert!(proves(&genesis, &bytes, &ends));
+        let ends = std::fs::read(Path::new(&dir).join("epochs.bin")).unwrap();
+        assert!(block_verifies(&genesis, &bytes, &ends));
         let flipped = |bytes: &[u8], at: usize| {
             let mut changed = bytes.to_vec();
             changed[at] ^= 1;
             changed
         };
-        assert!((0..bytes.len()).all(|at| !proves(&genesis, &flipped(&bytes, at), &ends)));
+        assert!((0..bytes.len()).all(|at| !block_verifies(&genesis, &flipped(&bytes, at), &ends)));
 
         // Only the final checkpoints of epochs before the block's own are verified; later ones are not
         // needed.
-        let of_it = decode::<FinalBlock>(&bytes)
+        let has_earlier_epochs = decode::<FinalBlock>(&bytes)
             .unwrap()
             .checkpoint
             .checkpoint
             .epoch
             .0
             > 0;
-        assert!(!of_it || (0..ends.len()).all(|at| !proves(&genesis, &bytes, &flipped(&ends, at))));
+        assert!(
+            !has_earlier_epochs
+                || (0..ends.len()).all(|at| !block_verifies(&genesis, &bytes, &flipped(&ends, at)))
+        );
     }
 
     // A trusted checkpoint that was saved much earlier is still part of the chain.
@@ -452,14 +456,14 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         };
 
         let height = at.to_string();
-        let folder = export(&cluster, at);
+        let dir = export(&cluster, at);
         let verify = [
             "chain",
             "verify",
             "--height",
             &height,
             "--from",
-            &folder,
+            &dir,
             "--tx",
             transaction,
         ];
@@ -469,7 +473,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
 }
 
 /// Returns the node that readers try first for the first chunk of a file.
-fn asked_first(cluster: &Cluster, file: &str) -> String {
+fn first_read_node(cluster: &Cluster, file: &str) -> String {
     let chunk = cluster.json(&["file", "show", file])["chunks"][0]
         .as_str()
         .unwrap()
@@ -482,7 +486,7 @@ fn asked_first(cluster: &Cluster, file: &str) -> String {
 }
 
 /// Returns whether `block` verifies, given the final checkpoints of earlier epochs in `ends`.
-fn proves(genesis: &Genesis, block: &[u8], ends: &[u8]) -> bool {
+fn block_verifies(genesis: &Genesis, block: &[u8], ends: &[u8]) -> bool {
     let mut light = LightClient::new(genesis).unwrap();
     let (Ok(found), Ok(ends)) = (
         decode::<FinalBlock>(block),
@@ -493,31 +497,24 @@ fn proves(genesis: &Genesis, block: &[u8], ends: &[u8]) -> bool {
 
     let epoch = found.checkpoint.checkpoint.epoch;
     let needed = ends.iter().filter(|end| end.checkpoint.epoch < epoch);
-    let is_led_there = needed
+    let epochs_verify = needed
         .into_iter()
         .all(|end| light.follow(end, &Zip215).is_ok());
-    is_led_there && found.check(&light, &Zip215).is_ok()
+    epochs_verify && found.check(&light, &Zip215).is_ok()
 }
 
 /// Exports a block with its proof, and returns the directory.
 fn export(cluster: &Cluster, at: u64) -> String {
-    let folder = cluster.path(&format!("export-{at}"));
-    cluster.run(&[
-        "chain",
-        "export",
-        "--height",
-        &at.to_string(),
-        "-O",
-        &folder,
-    ]);
-    folder
+    let dir = cluster.path(&format!("export-{at}"));
+    cluster.run(&["chain", "export", "--height", &at.to_string(), "-O", &dir]);
+    dir
 }
 
 #[test]
 #[ignore = "test-all"]
-fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
+fn chain_stalls_on_archive_and_resumes() {
     const BOUND: u64 = 40;
-    let cluster = up(&BOUND.to_string(), SNAPSHOT / 3);
+    let cluster = up(&BOUND.to_string(), SNAPSHOT_BLOCKS / 3);
     grow_to(&cluster, 5);
     wait_until("something is archived", LONG, || {
         height(&cluster, "persisted_height") > 0
@@ -539,7 +536,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
         .for_each(|v| cluster.devnet("start", v, &[]));
 
     let users = ChainUsers::of(&cluster);
-    users.fill_until_the_chain_waits();
+    users.submit_until_stalled();
     let stands_at = height(&cluster, "height");
     let persisted = height(&cluster, "persisted_height");
     assert!(
@@ -571,7 +568,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     cluster.devnet("start", wiped, &["--wipe"]);
     wait_for(&cluster, wiped, |v| v["height"] == stands_at);
     assert_eq!(
-        said(&cluster, wiped, "restored the state from a peer's snapshot"),
+        count_in_log(&cluster, wiped, "restored the state from a peer's snapshot"),
         1
     );
 
@@ -598,7 +595,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     );
 
     assert_only_signed_copies_count(&cluster);
-    assert_a_bucket_must_keep_its_files(&cluster);
+    assert_archive_bucket_needs_retention(&cluster);
 }
 
 /// Checks that a file counts as archived only while enough disks attest to it.
@@ -634,8 +631,8 @@ fn assert_only_signed_copies_count(cluster: &Cluster) {
 
 /// Starts a validator of another chain, whose archive bucket has no retention period. The validator must
 /// report this, and start archiving once an operator sets one.
-fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
-    let home = cluster.folder().join("nodes/validator-1");
+fn assert_archive_bucket_needs_retention(cluster: &Cluster) {
+    let home = cluster.devnet_dir().join("nodes/validator-1");
     let genesis = cluster.path("other-genesis");
     let new_key = |name: &str| {
         let key = cluster.path(name);
@@ -686,7 +683,7 @@ fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
 
     let data = cluster.path("other-data");
     let store = cluster.config();
-    let validator = Beside::like(
+    let validator = ExtraNode::from_template(
         &home.join("validator.toml"),
         &home.join("other.toml"),
         |raw| {

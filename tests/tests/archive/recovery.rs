@@ -7,12 +7,12 @@ use super::*;
 /// More epochs than consensus keeps validator sets for.
 const EPOCHS: u64 = 12;
 /// The validator that is wiped and recovers alone.
-const LONE: &str = "validator-4";
+const WIPED: &str = "validator-4";
 
 /// Advances the chain through `EPOCHS` epochs by council decisions.
 fn pass_epochs(cluster: &Cluster) {
     let council = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -39,12 +39,12 @@ fn pass_epochs(cluster: &Cluster) {
 
 /// Crashes the archive writer during an upload, then kills the metadata leader and a data node. Another
 /// validator must finish the upload.
-fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
+fn crash_writer_during_upload(cluster: &Cluster, tails: &str) {
     let users = ChainUsers::of(cluster);
     let writer = next_writer(cluster);
     let leader = cluster.leader();
     cluster.devnet("stop", &writer, &[]);
-    let mut ending = Beside::faulty(&cluster.node_config(&writer), &["abort-at", "ChunkPut"]);
+    let mut crashing = ExtraNode::faulty(&cluster.node_config(&writer), &["abort-at", "ChunkPut"]);
     wait_for(cluster, &writer, |v| {
         v["state"] == "active" && v["connected"] == 4
     });
@@ -55,12 +55,12 @@ fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
         if height(cluster, "persisted_height") >= at {
             at = users.act();
         }
-        ending.has_ended()
+        crashing.has_exited()
     });
     assert!(
-        ending.log().contains("aborted at ChunkPut"),
+        crashing.log().contains("aborted at ChunkPut"),
         "{}",
-        ending.log()
+        crashing.log()
     );
 
     [&leader, "data-1"]
@@ -80,7 +80,7 @@ fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
 }
 
 fn wipe(cluster: &Cluster) {
-    let config = cluster.node_config(LONE);
+    let config = cluster.node_config(WIPED);
     std::fs::remove_dir_all(config.with_file_name("data")).unwrap();
     let made = wmall_tests::wmall(&[
         "validator",
@@ -104,9 +104,9 @@ fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
 
 #[test]
 #[ignore = "test-all"]
-fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
-    let cluster = up("1000", SNAPSHOT);
-    let id = GenesisFiles::new(&cluster.folder().join("genesis"))
+fn validator_recovers_from_store_despite_crashes() {
+    let cluster = up("1000", SNAPSHOT_BLOCKS);
+    let id = GenesisFiles::new(&cluster.devnet_dir().join("genesis"))
         .load()
         .unwrap()
         .id();
@@ -116,12 +116,12 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     ]
     .map(|name| name.unwrap().to_string());
 
-    a_writer_ends_in_mid_put(&cluster, &short);
+    crash_writer_during_upload(&cluster, &short);
     pass_epochs(&cluster);
 
     // Make the archive end with a snapshot, then a segment, then a tail segment.
-    let base = (height(&cluster, "height") + 1).next_multiple_of(SNAPSHOT);
-    let (_, end) = grow_to(&cluster, base + SEGMENT + 1);
+    let base = (height(&cluster, "height") + 1).next_multiple_of(SNAPSHOT_BLOCKS);
+    let (_, end) = grow_to(&cluster, base + SEGMENT_BLOCKS + 1);
     let newest = |bucket: &str, kind| files(&cluster, bucket, kind).pop();
     wait_until("all is archived", LONG, || {
         height(&cluster, "persisted_height") >= end
@@ -133,7 +133,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     let snapshot = newest(&short, Kind::Snapshot).unwrap();
     let segments = files(&cluster, &long, Kind::Segment);
     let last = *segments.last().unwrap();
-    let later = Sequence(base + SNAPSHOT);
+    let later = Sequence(base + SNAPSHOT_BLOCKS);
     alias(
         &cluster,
         &short,
@@ -171,36 +171,36 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
 
     // A restart completes a snapshot that is already stored locally, so each later step needs a wiped
     // directory.
-    let ways: [(&[&str], u64); 4] = [
+    let crash_cases: [(&[&str], u64); 4] = [
         (&["SnapshotFileKept", "SnapshotKept"], base),
         (&["StateBuilt"], base),
         (&["StateReplaced"], base),
         (&["LogBegun", "SegmentFetched", "BlockReplayed"], end),
     ];
-    for (points, reached) in ways {
+    for (points, reached) in crash_cases {
         wipe(&cluster);
         for point in points {
-            let mut ending = Beside::faulty(&cluster.node_config(LONE), &["abort-at", point]);
-            ending.code();
+            let mut crashing = ExtraNode::faulty(&cluster.node_config(WIPED), &["abort-at", point]);
+            crashing.wait_for_exit_code();
             assert!(
-                ending.log().contains(&format!("aborted at {point}")),
+                crashing.log().contains(&format!("aborted at {point}")),
                 "{}",
-                ending.log()
+                crashing.log()
             );
         }
 
-        let seen = said(&cluster, LONE, &last.to_string());
-        cluster.devnet("start", LONE, &[]);
-        wait_for(&cluster, LONE, |v| {
+        let seen = count_in_log(&cluster, WIPED, &last.to_string());
+        cluster.devnet("start", WIPED, &[]);
+        wait_for(&cluster, WIPED, |v| {
             v["final_height"].as_u64() >= Some(reached) && v["epoch"] == EPOCHS
         });
         if reached == end {
             // The validator must derive the segment boundaries without help from a peer.
             wait_until("it derives the true segments", LONG, || {
-                said(&cluster, LONE, &last.to_string()) > seen
+                count_in_log(&cluster, WIPED, &last.to_string()) > seen
             });
         }
-        cluster.devnet("kill", LONE, &[]);
+        cluster.devnet("kill", WIPED, &[]);
     }
     assert_eq!(
         files(&cluster, &long, Kind::Segment).len(),
@@ -215,7 +215,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
         &format!("{short}/{}", newest(&short, Kind::History).unwrap()),
     ]);
     // Give both validators read-only access, or they would upload the snapshot again.
-    for name in ["validator-1", LONE] {
+    for name in ["validator-1", WIPED] {
         cluster.run(&[
             "user",
             "set",
@@ -225,20 +225,20 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
         ]);
     }
 
-    let _liar = Beside::faulty(&cluster.node_config("validator-1"), &["lies"]);
+    let _liar = ExtraNode::faulty(&cluster.node_config("validator-1"), &["lies"]);
     wait_for(&cluster, "validator-1", |v| v["height"].is_u64());
-    cluster.devnet("start", LONE, &["--wipe"]);
+    cluster.devnet("start", WIPED, &["--wipe"]);
     wait_until("the lie is reported", LONG, || {
-        said(
+        count_in_log(
             &cluster,
-            LONE,
+            WIPED,
             "the snapshot's block history does not match the checkpoint",
         ) > 0
     });
 
     // The liar forges only its first response, so the second attempt succeeds.
-    cluster.devnet("stop", LONE, &[]);
-    cluster.devnet("start", LONE, &["--wipe"]);
-    wait_for(&cluster, LONE, |v| v["final_height"].as_u64() >= Some(end));
-    assert!(said(&cluster, LONE, "fetched it from a peer") > 0);
+    cluster.devnet("stop", WIPED, &[]);
+    cluster.devnet("start", WIPED, &["--wipe"]);
+    wait_for(&cluster, WIPED, |v| v["final_height"].as_u64() >= Some(end));
+    assert!(count_in_log(&cluster, WIPED, "fetched it from a peer") > 0);
 }

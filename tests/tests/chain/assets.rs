@@ -30,7 +30,7 @@ impl User {
         Self::of(
             cluster,
             cluster
-                .folder()
+                .devnet_dir()
                 .join(format!("accounts/{name}.key"))
                 .display()
                 .to_string(),
@@ -106,13 +106,13 @@ pub(super) fn enact(cluster: &Cluster, command: &[&str]) {
 }
 
 #[track_caller]
-pub(crate) fn assert_says(text: &str, part: &str) {
+pub(crate) fn assert_contains(text: &str, part: &str) {
     assert!(text.contains(part), "{part:?} is not in: {text}");
 }
 
 #[test]
 #[ignore = "test-all"]
-fn an_asset_is_created_issued_held_and_burnt() {
+fn asset_is_created_issued_held_and_burnt() {
     let cluster = &up();
     let [shop, alice, bob] = ["shop", "alice", "bob"].map(|name| User::new(cluster, name));
 
@@ -127,12 +127,12 @@ fn an_asset_is_created_issued_held_and_burnt() {
         "--freezable",
     ];
     shop.sends(cluster, &create);
-    assert_says(&bob.fails(cluster, &create), "symbol");
+    assert_contains(&bob.fails(cluster, &create), "symbol");
 
     let issue = |amount| ["asset", "issue", "TEA", &alice.address, "--amount", amount];
     shop.sends(cluster, &issue("60"));
-    assert_says(&shop.fails(cluster, &issue("40.01")), "cap");
-    assert_says(&alice.fails(cluster, &issue("1")), "issuer");
+    assert_contains(&shop.fails(cluster, &issue("40.01")), "cap");
+    assert_contains(&alice.fails(cluster, &issue("1")), "issuer");
 
     let to_bob = |rest: &[&'static str]| {
         [&["chain", "transfer", &bob.address, "--asset", "tea"], rest].concat()
@@ -142,25 +142,25 @@ fn an_asset_is_created_issued_held_and_burnt() {
     assert_eq!(bob.balance(cluster, 1), 257);
     let shown = cluster.run(&["chain", "tx", paid["id"].as_str().unwrap()]);
     for part in [&alice.address, &bob.address, "2.50 TEA", "a pot"] {
-        assert_says(&shown, part);
+        assert_contains(&shown, part);
     }
 
-    assert_says(
+    assert_contains(
         &alice.fails(cluster, &to_bob(&["--amount", "1,000"])),
         "ambiguous",
     );
-    assert_says(
+    assert_contains(
         &alice.fails(cluster, &to_bob(&["--amount", "0.001"])),
         "too many decimals",
     );
 
     let typo = if bob.address.ends_with('q') { 'p' } else { 'q' };
     let mistyped = format!("{}{typo}", &bob.address[..bob.address.len() - 1]);
-    assert_says(
+    assert_contains(
         &alice.fails(cluster, &["chain", "transfer", &mistyped, "1"]),
         "checksum",
     );
-    assert_says(
+    assert_contains(
         &alice.fails(cluster, &["chain", "transfer", &bob.public_key, "1"]),
         "public key",
     );
@@ -195,8 +195,8 @@ fn an_asset_is_created_issued_held_and_burnt() {
         "--asset",
         "TEA",
     ];
-    assert_says(&alice.fails(cluster, &escrow), "ledger's own account");
-    assert_says(
+    assert_contains(&alice.fails(cluster, &escrow), "ledger's own account");
+    assert_contains(
         &alice.fails(cluster, &["chain", "hold", "void", id]),
         "payee",
     );
@@ -214,11 +214,11 @@ fn an_asset_is_created_issued_held_and_burnt() {
         cluster,
         &["asset", "set", "TEA", "--freeze", &alice.address],
     );
-    assert_says(&alice.fails(cluster, &to_bob(&["1"])), "frozen");
+    assert_contains(&alice.fails(cluster, &to_bob(&["1"])), "frozen");
 
     shop.sends(cluster, &["asset", "burn", "TEA", "--amount", "4"]);
     shop.sends(cluster, &["asset", "set", "TEA", "--issuer", &bob.address]);
-    assert_says(&shop.fails(cluster, &issue("1")), "issuer");
+    assert_contains(&shop.fails(cluster, &issue("1")), "issuer");
 
     let tea = cluster.json(&["asset", "show", "TEA"]);
     assert_eq!(
@@ -260,7 +260,7 @@ fn an_asset_is_created_issued_held_and_burnt() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_reference_pays_once_despite_races_and_timeouts() {
+fn reference_pays_once_despite_races_and_timeouts() {
     let cluster = &up();
     let payer = User::operator(cluster);
     let payee = User::new(cluster, "payee");
@@ -290,7 +290,7 @@ fn a_reference_pays_once_despite_races_and_timeouts() {
         "{results:?}"
     );
 
-    assert_says(
+    assert_contains(
         &payer.fails(cluster, &pay("6", "order 1")),
         "different payment",
     );
@@ -301,13 +301,13 @@ fn a_reference_pays_once_despite_races_and_timeouts() {
     VALIDATORS[2..]
         .iter()
         .for_each(|validator| cluster.devnet("stop", validator, &[]));
-    let hasty = [
+    let with_short_timeout = [
         &["--timeout", "2s"][..],
         &pay("7", "order 2"),
         &["--key", &payer.key],
     ]
     .concat();
-    cluster.fails(&hasty).expect(6, "timeout");
+    cluster.fails(&with_short_timeout).expect(6, "timeout");
 
     cluster.devnet("start", VALIDATORS[2], &[]);
     payer.sends(
@@ -320,7 +320,7 @@ fn a_reference_pays_once_despite_races_and_timeouts() {
     assert_eq!(payee.balance(cluster, 0), 5 + 7 + 100);
 
     // The payee's history marks every transaction that only repeated a reference.
-    cluster.wait_answer(
+    cluster.wait_json(
         &["chain", "history", &payee.address],
         "three payments are listed",
         LONG,
@@ -338,7 +338,7 @@ fn a_reference_pays_once_despite_races_and_timeouts() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
+fn restricted_chain_needs_permit_sponsor_or_fee() {
     let cluster = &up();
     let [operator, shop, guest] = [
         User::operator(cluster),
@@ -356,7 +356,7 @@ fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
         "--out",
         &file,
     ];
-    assert_says(&cluster.fails(&out_of_range).stderr, "between 0 and 1");
+    assert_contains(&cluster.fails(&out_of_range).stderr, "between 0 and 1");
 
     decide(cluster, &["parameters", "--set", "ledger.restricted=1"]);
     decide(cluster, &["seats"]);
@@ -371,12 +371,12 @@ fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
         "t",
         &cluster.write("note", b"note"),
     ];
-    assert_says(&guest.fails(cluster, &record), "permit");
-    assert_says(
+    assert_contains(&guest.fails(cluster, &record), "permit");
+    assert_contains(
         &guest.fails(cluster, &[&record[..], &["--skip-simulation"]].concat()),
         "permit",
     );
-    assert_says(&shop.fails(cluster, &["asset", "create", "TEA"]), "permit");
+    assert_contains(&shop.fails(cluster, &["asset", "create", "TEA"]), "permit");
 
     decide(cluster, &["permit", &shop.address]);
     shop.sends(cluster, &["asset", "create", "TEA"]);

@@ -1,12 +1,12 @@
 //! Elects validators on a chain of real processes under load, and has the new validators decide on
 //! a proposal.
 
-use super::assets::{User, assert_says, decide, enact};
+use super::assets::{User, assert_contains, decide, enact};
 use super::points::{up_in_production, words};
 use super::*;
 
 /// Starts a node that has no seat, and returns its address.
-fn start_candidate(cluster: &Cluster, name: &str) -> (Beside, String) {
+fn start_candidate(cluster: &Cluster, name: &str) -> (ExtraNode, String) {
     let home = home(cluster, name);
     let first = cluster
         .address("validator-1")
@@ -17,7 +17,7 @@ fn start_candidate(cluster: &Cluster, name: &str) -> (Beside, String) {
         std::net::SocketAddr::new(first.ip(), wmall_runtime::ports::free().unwrap().port())
             .to_string();
 
-    let node = Beside::like(
+    let node = ExtraNode::from_template(
         &cluster.node_config("validator-1"),
         &home.join("validator.toml"),
         |raw| {
@@ -52,7 +52,7 @@ fn occupy_follower_slots(cluster: &Cluster) -> tokio::runtime::Runtime {
 
 #[test]
 #[ignore = "test-all"]
-fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivocates() {
+fn election_skips_down_and_equivocating_winners() {
     let cluster = &up_in_production(&["4", "--equity"]);
     let followers = occupy_follower_slots(cluster);
     let operator = User::operator(cluster);
@@ -145,14 +145,14 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
             .each_ref()
             .map(|member| of(member).map_or(Value::Null, |one| one[field].clone()))
     };
-    cluster.wait_answer(&["gov", "show"], "the result is in force", LONG, |shown| {
+    cluster.wait_json(&["gov", "show"], "the result is in force", LONG, |shown| {
         column(shown, "rank")[1] == 2
     });
 
     cluster.devnet("stop", "validator-2", &[]);
     let config = cluster.node_config("validator-2");
-    let _offender = Beside::faulty(&config, &["equivocates"]);
-    cluster.wait_answer(
+    let _offender = ExtraNode::faulty(&config, &["equivocates"]);
+    cluster.wait_json(
         &["gov", "show"],
         "the four honest winners that run have the seats",
         LONG,
@@ -187,14 +187,14 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
             drop(scope.spawn(|| member.sends(cluster, &words("gov vote 1 yes"))))
         });
     });
-    cluster.wait_answer(&words("gov proposals 1"), "it is executed", LONG, |shown| {
+    cluster.wait_json(&words("gov proposals 1"), "it is executed", LONG, |shown| {
         shown["stage"] == "executed"
     });
-    assert_says(
+    assert_contains(
         &cluster.run(&words("gov proposals 1")),
         "a deposit of 200 POINT",
     );
-    assert_says(&cluster.run(&["member", "ls"]), "Cakes");
+    assert_contains(&cluster.run(&["member", "ls"]), "Cakes");
 
     let acknowledged = load.end().1;
     let runtime = tokio::runtime::Runtime::new().unwrap();

@@ -6,21 +6,21 @@ use wmall_chain_api::KeyFile;
 use wmall_client::{Keyring, ReaderKey, SealKeys};
 use wmall_tests::canary::files_with;
 
-use super::assets::{User, assert_says};
+use super::assets::{User, assert_contains};
 use super::points::words;
 use super::*;
 
 const CANARY: &str = "canary-in-a-channel";
 
 /// Runs commands with one client configuration.
-struct On<'a>(&'a Cluster, String);
+struct ChainCli<'a>(&'a Cluster, String);
 
-impl<'a> On<'a> {
+impl<'a> ChainCli<'a> {
     fn channel(cluster: &'a Cluster) -> Self {
         Self(
             cluster,
             cluster
-                .folder()
+                .devnet_dir()
                 .join("channels/channel-1.toml")
                 .display()
                 .to_string(),
@@ -108,15 +108,15 @@ fn stored(cluster: &Cluster, object: &str) -> Vec<u8> {
 
 #[test]
 #[ignore = "test-all"]
-fn a_channels_archive_is_sealed_and_follows_its_members() {
+fn channel_archive_is_sealed_to_its_members() {
     let cluster = Cluster::up_with(&words(
         "--metadata 1 --data 3 --validators 4 --channels 1 --segment-blocks 10 --snapshot-blocks 10 --production",
     ));
     (1..=4).for_each(|number| cluster.devnet("stop", &format!("validator-{number}"), &[]));
-    let channel = On::channel(&cluster);
+    let channel = ChainCli::channel(&cluster);
 
     let genesis = cluster
-        .folder()
+        .devnet_dir()
         .join("channels/channel-1-genesis")
         .display()
         .to_string();
@@ -142,13 +142,13 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
         .stderr(std::fs::File::create(cluster.path("newcomer.log")).unwrap())
         .spawn()
         .unwrap();
-    let own = On(&cluster, format!("{dir}/client.toml"));
-    own.wait("the newcomer runs, and no member serves it", |status| {
+    let newcomer_cli = ChainCli(&cluster, format!("{dir}/client.toml"));
+    newcomer_cli.wait("the newcomer runs, and no member serves it", |status| {
         status["height"] == 0
     });
 
     channel.enact(&format!("chain council seats --add {dir}/ready"));
-    own.wait("the newcomer votes", |status| {
+    newcomer_cli.wait("the newcomer votes", |status| {
         status["seat"].is_u64() && status["state"] == "active"
     });
 
@@ -168,11 +168,11 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
         &decision,
     ]);
     channel.sign_and_submit(&decision);
-    own.wait("the epoch without the leaver begins", |status| {
+    newcomer_cli.wait("the epoch without the leaver begins", |status| {
         status["validators"] == 4
     });
 
-    let (_, late) = own.record();
+    let (_, late) = newcomer_cli.record();
     assert_eq!(
         cluster.json(&words("channel ls"))[0]["members"]
             .as_array()
@@ -182,7 +182,7 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
     );
 
     wait_until("a segment has the last record", LONG, || {
-        own.record();
+        newcomer_cli.record();
         names(&cluster, &format!("{long}/segments/"))
             .iter()
             .any(|name| name.parse::<wmall_archive::ArchiveName>().unwrap().last.0 >= late)
@@ -258,18 +258,19 @@ fn cluster_ip(cluster: &Cluster) -> std::net::IpAddr {
 
 #[test]
 #[ignore = "test-all"]
-fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
+fn point_bridges_to_channel_or_is_refunded() {
     let cluster = super::points::up_in_production(&["1", "--channels", "1"]);
-    let main = On(&cluster, cluster.config());
-    let side = On::channel(&cluster);
+    let main = ChainCli(&cluster, cluster.config());
+    let side = ChainCli::channel(&cluster);
     let [alice, relay] = ["alice", "relay"].map(|name| User::new(&cluster, name));
     let gateway = User::of_devnet(&cluster, "gateway");
-    let send = |from: &On<'_>, to: &On<'_>, (payer, payee): (&User, &User), rest: &str| {
-        from.run(&format!(
-            "bridge send --peer {} {} {rest} --key {}",
-            to.1, payee.address, payer.key
-        ))
-    };
+    let send =
+        |from: &ChainCli<'_>, to: &ChainCli<'_>, (payer, payee): (&User, &User), rest: &str| {
+            from.run(&format!(
+                "bridge send --peer {} {} {rest} --key {}",
+                to.1, payee.address, payer.key
+            ))
+        };
 
     for chain in [&main, &side] {
         chain.run(&format!(
@@ -287,7 +288,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
         [&done["delivered"], &done["refunded"]].map(|count| count.as_u64().unwrap())
     };
     let locked = |units: &str| {
-        cluster.wait_answer(
+        cluster.wait_json(
             &words("bridge ls"),
             "the transfers are settled",
             LONG,
@@ -304,7 +305,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     );
 
     main.enact(&format!("bridge connect --peer {} --lock POINT", side.1));
-    assert_says(
+    assert_contains(
         &alice.fails(
             &cluster,
             &words(&format!(
@@ -342,7 +343,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
         [700_000, 100_000]
     );
 
-    std::fs::remove_dir_all(cluster.folder().join("accounts")).unwrap();
+    std::fs::remove_dir_all(cluster.devnet_dir().join("accounts")).unwrap();
     // The channel leaves no file that prevents another devnet from starting in the same directory.
     for command in [
         "down",
@@ -350,13 +351,13 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     ] {
         let done = wmall_tests::wmall(&words(&format!(
             "devnet {command} --dir {}",
-            cluster.folder().display()
+            cluster.devnet_dir().display()
         )));
         assert!(
             done.status.success(),
             "{}",
             String::from_utf8_lossy(&done.stderr)
         );
-        assert_eq!(cluster.folder().exists(), command != "down");
+        assert_eq!(cluster.devnet_dir().exists(), command != "down");
     }
 }

@@ -6,14 +6,14 @@ use serde_json::json;
 use wmall_mail::{Mailbox, Thread};
 use wmall_tests::browser::Browser;
 
-use super::assets::{User, assert_says, enact};
+use super::assets::{User, assert_contains, enact};
 use super::explorer::signed_in;
 use super::points::{up_in_production, words};
 use super::*;
 
-const MARK: &str = "canary-金丝雀";
+const CANARY: &str = "canary-金丝雀";
 
-pub(super) struct Scene {
+pub(super) struct ShopFixture {
     pub(super) cluster: Cluster,
     pub(super) url: String,
     pub(super) shop: User,
@@ -21,11 +21,11 @@ pub(super) struct Scene {
     bob: User,
 }
 
-impl Scene {
+impl ShopFixture {
     /// A shop sells mugs at 12 POINT, and Alice has 100.
     pub(super) fn new() -> Self {
         let cluster = up_in_production(&["1", "--explorer", "--equity"]);
-        let url = std::fs::read_to_string(cluster.folder().join("explorer.url"))
+        let url = std::fs::read_to_string(cluster.devnet_dir().join("explorer.url"))
             .unwrap()
             .trim()
             .into();
@@ -62,7 +62,7 @@ impl Scene {
     }
 
     /// Returns the shell command that gives the SDKs' scripts the keys and tokens of the shop and its buyer.
-    pub(super) fn variables(&self) -> String {
+    pub(super) fn export_variables(&self) -> String {
         let cluster = &self.cluster;
         let mut script = format!("export WMALL_CA={}", cluster.path("net/rpc/rpc.pem"));
         for (name, user) in [("SHOP", &self.shop), ("BUYER", &self.alice)] {
@@ -95,7 +95,7 @@ impl Scene {
 
     /// Runs a command as `user`, which must succeed, and returns its JSON output.
     #[track_caller]
-    pub(super) fn gets(&self, user: &User, command: &str) -> Value {
+    pub(super) fn json_as(&self, user: &User, command: &str) -> Value {
         let output = self.output(user, command);
         assert!(
             output.status.success(),
@@ -109,12 +109,12 @@ impl Scene {
     pub(super) fn fails(&self, user: &User, command: &str, cause: &str) {
         let output = self.output(user, command);
         assert!(!output.status.success(), "{command}");
-        assert_says(&String::from_utf8_lossy(&output.stderr), cause);
+        assert_contains(&String::from_utf8_lossy(&output.stderr), cause);
     }
 
     /// Returns the texts that `message ls` lists, and asserts that each message is verified.
     pub(super) fn texts(&self, user: &User, options: &str) -> Value {
-        let all = self.gets(user, format!("message ls {options}").trim());
+        let all = self.json_as(user, format!("message ls {options}").trim());
         assert!(
             all.as_array()
                 .unwrap()
@@ -147,8 +147,8 @@ impl Scene {
     }
 }
 
-fn check_exports(scene: &Scene) {
-    let Scene {
+fn check_exports(scene: &ShopFixture) {
+    let ShopFixture {
         cluster, shop, bob, ..
     } = scene;
     let [tables, whole, all, of_bob] =
@@ -163,8 +163,8 @@ fn check_exports(scene: &Scene) {
     scene.sends(shop, "order accept 2");
     scene.sends(shop, "order ship 2");
     scene.sends(&scene.alice, "order close 2");
-    scene.gets(shop, &export(&tables));
-    scene.gets(shop, &export(&whole));
+    scene.json_as(shop, &export(&tables));
+    scene.json_as(shop, &export(&whole));
 
     let signed = |table| {
         Vec::from_iter(
@@ -214,7 +214,7 @@ fn check_exports(scene: &Scene) {
         "not_empty",
     );
 
-    scene.gets(
+    scene.json_as(
         bob,
         &format!("data export --account {} --dir {of_bob}", bob.address),
     );
@@ -236,16 +236,16 @@ fn check_exports(scene: &Scene) {
 
     cluster.run(&words("bucket create lake"));
     let added = [0; 2].map(|_| {
-        scene.gets(shop, "data export --shop TEA --bucket lake/tea")["rows"]["orders"].clone()
+        scene.json_as(shop, "data export --shop TEA --bucket lake/tea")["rows"]["orders"].clone()
     });
     assert_eq!(added, [json!(2), Value::Null]);
 }
 
 #[test]
 #[ignore = "test-all"]
-fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
-    let scene = &Scene::new();
-    let Scene {
+fn promoted_order_pays_referrer_and_is_reported() {
+    let scene = &ShopFixture::new();
+    let ShopFixture {
         cluster,
         shop,
         alice,
@@ -275,7 +275,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     ] {
         scene.sends(shop, command);
     }
-    scene.gets(
+    scene.json_as(
         shop,
         &format!("data export --shop TEA --dir {}", cluster.path("tables")),
     );
@@ -291,7 +291,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         "needs the location",
     );
 
-    let invitation = scene.gets(bob, &format!("growth invite {}", bob.address));
+    let invitation = scene.json_as(bob, &format!("growth invite {}", bob.address));
     scene.sends(
         alice,
         &format!("growth accept {}", invitation["link"].as_str().unwrap()),
@@ -318,7 +318,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     ] {
         scene.sends(user, &format!("order {step}"));
     }
-    let order = scene.gets(alice, "order show 1");
+    let order = scene.json_as(alice, "order show 1");
     assert_eq!(
         [
             &order["total"],
@@ -328,13 +328,13 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         ["300000", "90000", "30000"]
     );
 
-    let rows = &scene.gets(shop, "mall sales TEA --by product")["rows"];
+    let rows = &scene.json_as(shop, "mall sales TEA --by product")["rows"];
     assert_eq!(
         [&rows[0]["sales"], &rows[1]["sales"], &rows[1]["refunds"]],
         ["30000", "270000", "90000"]
     );
 
-    let earned = scene.gets(bob, &format!("growth account {}", bob.address));
+    let earned = scene.json_as(bob, &format!("growth account {}", bob.address));
     assert_eq!(
         earned["statements"][0]["lines"][0],
         json!({ "heading": "commissions", "count": 1, "units": "18000" })
@@ -342,23 +342,26 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     scene.sends(bob, "growth claim");
 
     assert_eq!(
-        scene.gets(shop, "mall inventory ls TEA MUG")[1]["stock"]["available"],
+        scene.json_as(shop, "mall inventory ls TEA MUG")[1]["stock"]["available"],
         2
     );
     assert_eq!(
-        scene.gets(shop, "mall inventory records TEA")[0]["reference"],
+        scene.json_as(shop, "mall inventory records TEA")[0]["reference"],
         "van-1"
     );
     assert_eq!(
-        scene.gets(bob, "mall rating --shop TEA")["conduct"]["closed"],
+        scene.json_as(bob, "mall rating --shop TEA")["conduct"]["closed"],
         1
     );
     assert_eq!(
-        scene.gets(alice, &format!("order notices {}", alice.address))[0]["state"],
+        scene.json_as(alice, &format!("order notices {}", alice.address))[0]["state"],
         "closed"
     );
-    assert_eq!(scene.gets(shop, "data segments TEA")[0]["spent"], "210000");
-    assert_eq!(scene.gets(shop, "data funnel TEA")["placed"], 2);
+    assert_eq!(
+        scene.json_as(shop, "data segments TEA")[0]["spent"],
+        "210000"
+    );
+    assert_eq!(scene.json_as(shop, "data funnel TEA")["placed"], 2);
 
     scene.sends(
         shop,
@@ -368,25 +371,28 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         ),
     );
     assert_eq!(
-        scene.gets(shop, "data alerts TEA")[0]["kind"],
+        scene.json_as(shop, "data alerts TEA")[0]["kind"],
         "award_to_self"
     );
 
     scene.sends(shop, &format!("mall customer block {}", alice.address));
     scene.fails(alice, "order place TEA MUG", "buyer_blocked");
 
-    let [of_shop, of_buyer] = [shop, alice].map(|user| signed_in(cluster, user));
+    let [shop_browser, buyer_browser] = [shop, alice].map(|user| signed_in(cluster, user));
     for (command, page) in [
         ("mall coupon ls", "selling"),
         ("mall customer ls", "customers"),
         ("mall inventory records", "inventory"),
         ("data cohorts", "insights"),
     ] {
-        assert!(scene.gets(shop, &format!("{command} TEA"))[0].is_object());
+        assert!(scene.json_as(shop, &format!("{command} TEA"))[0].is_object());
         scene.fails(alice, &format!("{command} TEA"), "role");
         let path = format!("/shops/{}/{page}", shop.address);
-        assert!(of_shop.json(&path).is_object());
-        assert_says(&of_buyer.request(&format!("GET {path}"), "").0, " 403 ");
+        assert!(shop_browser.json(&path).is_object());
+        assert_contains(
+            &buyer_browser.request(&format!("GET {path}"), "").0,
+            " 403 ",
+        );
     }
 
     check_exports(scene);
@@ -394,7 +400,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
 
 /// Sends more messages than the quota allows to one recipient concurrently, and then resends stored
 /// messages.
-fn check_quota(scene: &Scene, arbiter: &User) {
+fn check_quota(scene: &ShopFixture, arbiter: &User) {
     let service = scene.url.parse().unwrap();
     let key = KeyFile::load(scene.bob.key.as_ref()).unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -454,8 +460,8 @@ fn check_quota(scene: &Scene, arbiter: &User) {
 
 /// Limits the mailbox bucket so that sending fails with room for 3, 2, 1 and 0 of a message's
 /// copies, and checks that health reports the full bucket.
-fn check_full_bucket(scene: &Scene) {
-    let Scene {
+fn check_full_bucket(scene: &ShopFixture) {
+    let ShopFixture {
         cluster,
         shop,
         alice,
@@ -469,7 +475,7 @@ fn check_full_bucket(scene: &Scene) {
     assert!(!is_reported());
 
     for room in (0..4).rev() {
-        let stored = scene.gets(shop, "ls mailbox").as_array().unwrap().len();
+        let stored = scene.json_as(shop, "ls mailbox").as_array().unwrap().len();
         cluster.run(&words(&format!(
             "bucket set mailbox --max-objects {}",
             stored + room
@@ -487,8 +493,8 @@ fn check_full_bucket(scene: &Scene) {
         ),
     );
     wmall_tests::wait_until("health reports the mailbox", LONG, is_reported);
-    assert_says(
-        &Browser::new(&cluster.folder())
+    assert_contains(
+        &Browser::new(&cluster.devnet_dir())
             .request("GET /healthz/mail", "")
             .0,
         "503",
@@ -497,9 +503,9 @@ fn check_full_bucket(scene: &Scene) {
 
 #[test]
 #[ignore = "test-all"]
-fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
-    let scene = &Scene::new();
-    let Scene {
+fn messages_are_readable_only_by_recipients() {
+    let scene = &ShopFixture::new();
+    let ShopFixture {
         cluster,
         shop,
         alice,
@@ -509,7 +515,7 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     let arbiter = &User::of_devnet(cluster, "arbiter");
     let till = &User::new(cluster, "till");
     let [to_alice, to_bob] =
-        [alice, bob].map(|user| format!("message send --to {} {MARK}", user.address));
+        [alice, bob].map(|user| format!("message send --to {} {CANARY}", user.address));
 
     scene.fails(shop, &to_bob, "no_reader_key");
     scene.sends(shop, "message register");
@@ -519,28 +525,28 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
         .for_each(|user| scene.sends(user, "message register"));
     scene.fails(shop, &to_bob, "not_accepted");
 
-    scene.gets(bob, "message follow TEA");
-    scene.gets(shop, &to_bob);
+    scene.json_as(bob, "message follow TEA");
+    scene.json_as(shop, &to_bob);
     assert_eq!(
         [
             scene.texts(bob, "--with TEA"),
-            scene.gets(shop, "message followers")
+            scene.json_as(shop, "message followers")
         ],
-        [json!([MARK]), json!([bob.id()])]
+        [json!([CANARY]), json!([bob.id()])]
     );
 
-    scene.gets(bob, "message block TEA");
+    scene.json_as(bob, "message block TEA");
     scene.fails(shop, &to_bob, "not_accepted");
 
     scene.sends(
         alice,
         &format!(
             "order place TEA MUG --address {} --mailbox {url}",
-            cluster.write("home", MARK.as_bytes())
+            cluster.write("home", CANARY.as_bytes())
         ),
     );
-    scene.gets(shop, &to_alice);
-    scene.gets(alice, &format!("message send --order 1 {MARK}"));
+    scene.json_as(shop, &to_alice);
+    scene.json_as(alice, &format!("message send --order 1 {CANARY}"));
 
     scene.sends(
         shop,
@@ -550,9 +556,9 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
         ),
     );
     let secret = cluster.path("secret");
-    scene.gets(shop, &format!("mall secret -O {secret}"));
-    scene.gets(till, "message send --order 1 好的");
-    let thread = json!(["好的", MARK]);
+    scene.json_as(shop, &format!("mall secret -O {secret}"));
+    scene.json_as(till, "message send --order 1 好的");
+    let thread = json!(["好的", CANARY]);
     assert_eq!(
         scene.texts(till, &format!("--merchant TEA --address-secret {secret}")),
         thread
@@ -570,8 +576,8 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     );
     scene.fails(bob, "message ls --merchant TEA", "denied");
     assert_eq!(
-        scene.gets(till, &format!("order address 1 --address-secret {secret}"))["address"],
-        MARK
+        scene.json_as(till, &format!("order address 1 --address-secret {secret}"))["address"],
+        CANARY
     );
 
     let disclose = format!("message disclose 1 --arbiter {}", arbiter.address);
@@ -589,7 +595,7 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
 
     [alice, shop]
         .into_iter()
-        .for_each(|party| drop(scene.gets(party, &disclose)));
+        .for_each(|party| drop(scene.json_as(party, &disclose)));
     assert_eq!(scene.texts(arbiter, "--order 1"), thread);
 
     // The operator's token reads the order, so it is the service that rejects another buyer's key.
@@ -599,30 +605,30 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
         "no order with this number",
     );
 
-    assert_eq!(wmall_tests::canary::files_with(cluster, MARK), [""; 0]);
+    assert_eq!(wmall_tests::canary::files_with(cluster, CANARY), [""; 0]);
     assert!(
         !wmall_tests::canary::files_with(cluster, "sent_ms").is_empty(),
         "the search covers the envelopes"
     );
 
-    scene.gets(alice, "order forget 1");
+    scene.json_as(alice, "order forget 1");
     scene.fails(shop, "order address 1", "deleted");
 
     check_quota(scene, arbiter);
-    scene.gets(arbiter, &to_alice);
+    scene.json_as(arbiter, &to_alice);
     check_full_bucket(scene);
 
     cluster.run(&words(
         "bucket lifecycle set mailbox messages --prefix messages/ --older-than 1s --expire",
     ));
-    cluster.wait_answer(
+    cluster.wait_json(
         &words("ls mailbox/messages/"),
         "the messages are deleted",
         LONG,
         |all| all[0].is_null(),
     );
     assert_eq!(
-        scene.gets(bob, "message contacts")["blocked"],
+        scene.json_as(bob, "message contacts")["blocked"],
         json!([shop.id()])
     );
 

@@ -1,11 +1,11 @@
 //! Deploys and calls contracts through the CLI, on a restricted chain.
 
-use super::assets::{User, assert_says, enact};
+use super::assets::{User, assert_contains, enact};
 use super::points::{up_in_production, words};
 use super::*;
 
 #[test]
-fn a_stamp_card_costs_the_same_work_after_a_restart() {
+fn stamp_card_costs_same_work_after_restart() {
     let cluster = &up_in_production(&["1"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let alice = User::new(cluster, "alice");
@@ -40,7 +40,7 @@ fn a_stamp_card_costs_the_same_work_after_a_restart() {
         &format!("chain transfer {} --asset POINT --amount 10", alice.address),
     );
 
-    assert_says(
+    assert_contains(
         &alice.fails(cluster, &words("contract call 1 buy --pay 4")),
         "too small for a stamp",
     );
@@ -72,7 +72,7 @@ fn a_stamp_card_costs_the_same_work_after_a_restart() {
     assert_eq!(events(), before);
 
     enact(cluster, &words("contract disable 1"));
-    assert_says(
+    assert_contains(
         &alice.fails(cluster, &words("contract call 1 stamps")),
         "disabled",
     );

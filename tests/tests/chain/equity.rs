@@ -1,21 +1,21 @@
 //! Trades WMALL through the CLI, and pays dividends and the rewards of a real data node.
 
-use wmall_tests::anvil::Running;
+use wmall_tests::anvil::KillOnDrop;
 
-use super::assets::{User, assert_says, enact};
+use super::assets::{User, assert_contains, enact};
 use super::points::{up_in_production, words};
 use super::*;
 
 #[test]
 #[ignore = "test-all"]
-fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
+fn equity_trades_and_pays_dividends_and_rewards() {
     let cluster = &up_in_production(&["2", "--equity"]);
     let [tea, noodle, gateway, operator] = ["merchant-1", "merchant-2", "gateway", "operator"]
         .map(|name| User::of_devnet(cluster, name));
     let [alice, host] = ["alice", "host"].map(|name| User::new(cluster, name));
     let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
     let awaits = |command: &str, holds: &dyn Fn(&Value) -> bool| {
-        cluster.wait_answer(&words(command), command, LONG, holds)
+        cluster.wait_json(&words(command), command, LONG, holds)
     };
 
     cluster.put_files(0..2, 100_000, &[]);
@@ -52,7 +52,7 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
         operator.key,
         cluster.path("attestor")
     );
-    let _attestor = Running(cluster.spawn(&words(&attest)));
+    let _attestor = KillOnDrop(cluster.spawn(&words(&attest)));
 
     sends(&tea, "market sell WMALL --amount 300 --price 0.5");
     for _ in 0..2 {
@@ -77,8 +77,8 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
         "market swap {} --give 900 WMALL --take 500 POINT --key {} --draft {swap}",
         alice.address, noodle.key
     );
-    assert_says(&cluster.run(&words(&offer)), "500.0000 POINT");
-    assert_says(
+    assert_contains(&cluster.run(&words(&offer)), "500.0000 POINT");
+    assert_contains(
         &host.fails(cluster, &["chain", "draft", "sign", &swap]),
         "does not sign",
     );
@@ -98,7 +98,7 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
     assert!(noodle.balance(cluster, 1) > before);
 
     awaits("node rewards data-1", &|all| all[0]["reward"] == "25000");
-    assert_says(&cluster.run(&["node", "rewards"]), &host.address);
+    assert_contains(&cluster.run(&["node", "rewards"]), &host.address);
     sends(&host, "equity claim --rewards");
     assert!(host.balance(cluster, 1) >= 25_000);
 }

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 use wmall_chain_runtime::evm::{Act, Attestation};
-use wmall_tests::anvil::{self, Running};
+use wmall_tests::anvil::{self, KillOnDrop};
 use wmall_tests::http_get;
 
-use super::assets::{User, assert_says, enact};
+use super::assets::{User, assert_contains, enact};
 use super::points::{up_in_production, words};
 use super::*;
 
@@ -14,11 +14,11 @@ const ETHERS: &str = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
 const MILLION: u128 = 1_000_000;
 
 /// A devnet and an anvil EVM node.
-struct Both {
+struct BridgedChains {
     cluster: Cluster,
     url: String,
     runtime: tokio::runtime::Runtime,
-    _anvil: Running,
+    _anvil: KillOnDrop,
 }
 
 fn script(name: &str, args: &[&str]) -> String {
@@ -43,7 +43,7 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap().into()
 }
 
-impl Both {
+impl BridgedChains {
     fn up() -> Self {
         let (_anvil, url) = anvil::start();
         Self {
@@ -111,9 +111,9 @@ impl Both {
         format!("{}:{}", text(&identity["account"]), self.funded(&identity))
     }
 
-    fn spawn(&self, name: &str, command: &str) -> Running {
+    fn spawn(&self, name: &str, command: &str) -> KillOnDrop {
         let config = self.cluster.path(&format!("{name}/evm.toml"));
-        Running(
+        KillOnDrop(
             std::process::Command::new(wmall_tests::binary())
                 .args(["--config", &config, "evm"])
                 .args(words(command))
@@ -157,23 +157,23 @@ impl Both {
 
 #[test]
 #[ignore = "test-all: needs anvil and ethers"]
-fn the_token_enforces_quorum_limits_pause_and_handover() {
+fn token_enforces_quorum_limits_pause_and_handover() {
     let (_anvil, url) = anvil::start();
     script("token.mjs", &[&url]);
 }
 
 #[test]
 #[ignore = "test-all: needs anvil and ethers"]
-fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
-    let both = &Both::up();
-    let cluster = &both.cluster;
+fn bridge_transfers_once_despite_faults() {
+    let chains = &BridgedChains::up();
+    let cluster = &chains.cluster;
     let shop = User::of_devnet(cluster, "merchant-1");
     let alice = User::new(cluster, "alice");
     let key = cluster.path("own.evm");
-    let own = both.funded(&cluster.json(&["evm", "key", "new", &key]));
+    let own = chains.funded(&cluster.json(&["evm", "key", "new", &key]));
 
     let signers = ["liar", "a", "b", "c", "d"]
-        .map(|name| both.init("signer", name, &format!("relay = {}", name == "d")));
+        .map(|name| chains.init("signer", name, &format!("relay = {}", name == "d")));
     let terms =
         |signers: &[String]| format!("{} --daily-limit 1000 --minimum 1", signers.join(" "));
     enact(
@@ -181,17 +181,17 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
         &words(&format!(
             "evm deploy {} --evm-key {key} --rpc {}",
             terms(&signers[..4]),
-            both.url
+            chains.url
         )),
     );
-    both.finalize();
+    chains.finalize();
 
-    let [_a, _b, killed] = ["a", "b", "c"].map(|name| both.spawn(name, "signer run"));
-    both.until("the bridge opens", |status| {
+    let [_a, _b, killed] = ["a", "b", "c"].map(|name| chains.spawn(name, "signer run"));
+    chains.until("the bridge opens", |status| {
         status["bridge"]["mandate"]["number"] == 1
     });
-    let token = text(&both.status()["bridge"]["token"]["address"]);
-    assert_says(
+    let token = text(&chains.status()["bridge"]["token"]["address"]);
+    assert_contains(
         &cluster.json_any(&["health"]).to_string(),
         &signers[0][..40],
     );
@@ -219,81 +219,82 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
         },
     ]);
     let liar = KeyFile::load(cluster.path("liar/account.key").as_ref()).unwrap();
-    both.runtime
+    chains
+        .runtime
         .block_on(client(cluster).planner(&liar).run(lies.body()))
         .unwrap();
-    let relay = || both.evm(&format!("relay --evm-key {key}"))["sent"].clone();
+    let relay = || chains.evm(&format!("relay --evm-key {key}"))["sent"].clone();
     assert_eq!(relay(), 0);
 
-    let _c = both.spawn("c", "signer run");
-    both.until("a quorum signs", |_| relay() == 1);
-    both.until_state(&sent, "awaits_finality");
+    let _c = chains.spawn("c", "signer run");
+    chains.until("a quorum signs", |_| relay() == 1);
+    chains.until_state(&sent, "awaits_finality");
 
-    both.reorganise();
-    assert_eq!(both.balance(&token, ETHERS), 0);
-    both.until("it is minted again", |_| relay() == 1);
+    chains.reorganise();
+    assert_eq!(chains.balance(&token, ETHERS), 0);
+    chains.until("it is minted again", |_| relay() == 1);
 
     script(
         "ethers.mjs",
-        &[&both.url, &token, "transfer", &own, "60000000"],
+        &[&chains.url, &token, "transfer", &own, "60000000"],
     );
-    both.finalize();
+    chains.finalize();
 
     // The signers see the first burn, and a time past the deadline, while neither is final.
     let burn = |amount| {
-        both.evm(&format!(
+        chains.evm(&format!(
             "return {} --amount {amount} --evm-key {key}",
             alice.address
         ))
     };
-    both.rpc("evm_increaseTime", json!([1800]));
+    chains.rpc("evm_increaseTime", json!([1800]));
     burn(50);
     let late = send("--amount 7 --ttl 20m");
-    both.until_state(&late, "awaits_relay");
-    assert_eq!(both.status()["bridge"]["next_burn"], 0);
+    chains.until_state(&late, "awaits_relay");
+    assert_eq!(chains.status()["bridge"]["next_burn"], 0);
 
-    both.reorganise();
-    both.rpc("evm_increaseTime", json!([1800]));
+    chains.reorganise();
+    chains.rpc("evm_increaseTime", json!([1800]));
     let burnt = burn(30);
-    both.finalize();
-    both.until_state(&burnt, "delivered");
-    both.until_state(&late, "refunded");
+    chains.finalize();
+    chains.until_state(&burnt, "delivered");
+    chains.until_state(&late, "refunded");
 
-    both.operate("liar", "pause");
+    chains.operate("liar", "pause");
     enact(
         cluster,
         &words(&format!("evm committee {}", terms(&signers[1..]))),
     );
-    assert_says(
+    assert_contains(
         &shop.fails(cluster, &words(&format!("evm send {own} --amount 1"))),
         "paused",
     );
 
-    let _d = both.spawn("d", "signer run");
-    both.until("the token has the new committee", |status| {
+    let _d = chains.spawn("d", "signer run");
+    chains.until("the token has the new committee", |status| {
         status["token"]["committee"] == 2
     });
-    both.finalize();
-    both.until("the ledger has it", |status| {
+    chains.finalize();
+    chains.until("the ledger has it", |status| {
         status["bridge"]["mandate"]["number"] == 2
     });
 
     ["a", "b", "d"]
         .iter()
-        .for_each(|name| both.operate(name, "resume"));
-    both.until_state(&send("--amount 5"), "awaits_finality");
-    both.finalize();
-    both.until("all is settled", |status| {
+        .for_each(|name| chains.operate(name, "resume"));
+    chains.until_state(&send("--amount 5"), "awaits_finality");
+    chains.finalize();
+    chains.until("all is settled", |status| {
         status["bridge"]["pending"] == "0" && status["problems"] == json!([])
     });
 
-    let cover = format!("evm cover --amount 1 --rpc {}", both.url);
-    assert_says(
+    let cover = format!("evm cover --amount 1 --rpc {}", chains.url);
+    assert_contains(
         &shop.fails(cluster, &words(&cover)),
         "only 0 WMALL is unbacked",
     );
     assert_eq!(
-        [ETHERS, &own].map(|holder| both.balance(&token, holder)),
+        [ETHERS, &own].map(|holder| chains.balance(&token, holder)),
         [45 * MILLION, 30 * MILLION]
     );
     assert_eq!(
@@ -307,21 +308,21 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
 
 #[test]
 #[ignore = "test-all: needs anvil and ethers"]
-fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() {
+fn stuck_withdrawal_pays_once_after_queue_restore() {
     /// The coins for 1 POINT, with 18 decimals.
     const PRICE: u128 = 140_000 * MILLION * MILLION;
-    let both = &Both::up();
-    let cluster = &both.cluster;
+    let chains = &BridgedChains::up();
+    let cluster = &chains.cluster;
     let alice = User::new(cluster, "alice");
     let key = cluster.path("own.evm");
-    let own = both.funded(&cluster.json(&["evm", "key", "new", &key]));
+    let own = chains.funded(&cluster.json(&["evm", "key", "new", &key]));
 
-    let coin = script("ethers.mjs", &[&both.url]);
+    let coin = script("ethers.mjs", &[&chains.url]);
     let [payee, blocked] = [1, 2].map(|digit| format!("0x{digit:1<40}"));
     script(
         "ethers.mjs",
         &[
-            &both.url,
+            &chains.url,
             &coin,
             "transfer",
             &own,
@@ -330,13 +331,13 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
     );
     script(
         "ethers.mjs",
-        &[&both.url, &coin, "setBlocked", &blocked, "true"],
+        &[&chains.url, &coin, "setBlocked", &blocked, "true"],
     );
 
     // No other test listens on this address.
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     let ops = format!("127.{}.{middle}.{low}:7790", high + 100);
-    let identity = both.init("gateway", "coins", &format!("ops.listen = {ops:?}"));
+    let identity = chains.init("gateway", "coins", &format!("ops.listen = {ops:?}"));
     enact(
         cluster,
         &words(&format!(
@@ -345,33 +346,33 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
         )),
     );
 
-    let _deploying = both.spawn(
+    let _deploying = chains.spawn(
         "coins",
         &format!(
             "vault --coin {coin} --price 0.14 --owner {ETHERS} --daily-limit 1000 --minimum 2"
         ),
     );
-    both.until("the vault is published", |status| {
-        both.finalize();
+    chains.until("the vault is published", |status| {
+        chains.finalize();
         status["terms"][0]["price"] == "0.14"
     });
 
-    let daemon = both.spawn("coins", "gateway run");
+    let daemon = chains.spawn("coins", "gateway run");
     let deposit = |amount| {
-        both.evm(&format!(
+        chains.evm(&format!(
             "deposit {} --amount {amount} --evm-key {key}",
             alice.address
         ))
     };
     deposit(400);
-    both.until("the daemon reports", |status| {
+    chains.until("the daemon reports", |status| {
         status["problems"] == json!([])
     });
 
-    both.reorganise();
+    chains.reorganise();
     deposit(100);
-    both.finalize();
-    both.until("the deposit is credited", |_| {
+    chains.finalize();
+    chains.until("the deposit is credited", |_| {
         alice.balance(cluster, 1) == 1_000_000
     });
 
@@ -394,18 +395,18 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
         )),
     );
     enact(cluster, &["member", "suspend", &victim.address]);
-    let daemon = both.spawn("coins", "gateway run");
+    let daemon = chains.spawn("coins", "gateway run");
 
-    both.until_state(&withdraw(&blocked, 5), "refunded");
+    chains.until_state(&withdraw(&blocked, 5), "refunded");
     let backup = std::fs::read(cluster.path("coins/queue.json")).unwrap();
-    both.until_state(&withdraw(&payee, 10), "awaits_finality");
+    chains.until_state(&withdraw(&payee, 10), "awaits_finality");
 
-    both.rpc("evm_setAutomine", json!([false]));
+    chains.rpc("evm_setAutomine", json!([false]));
     let stuck = withdraw(&payee, 20);
     let mut versions = BTreeSet::new();
     let mut until_replaced = |count| {
-        both.until("the fees are raised", |_| {
-            let pending = both.rpc("txpool_content", json!([]))["pending"].clone();
+        chains.until("the fees are raised", |_| {
+            let pending = chains.rpc("txpool_content", json!([]))["pending"].clone();
             versions.extend((pending != json!({})).then(|| pending.to_string()));
             versions.len() >= count
         })
@@ -414,44 +415,44 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
 
     drop(daemon);
     cluster.write("coins/queue.json", &backup);
-    let daemon = both.spawn("coins", "gateway run");
+    let daemon = chains.spawn("coins", "gateway run");
     until_replaced(4);
 
     drop(daemon);
-    both.rpc("anvil_mine", json!([1]));
-    assert_eq!(both.balance(&coin, &payee), 30 * PRICE);
+    chains.rpc("anvil_mine", json!([1]));
+    assert_eq!(chains.balance(&coin, &payee), 30 * PRICE);
 
-    both.reorganise();
-    both.rpc("anvil_dropAllTransactions", json!([]));
-    both.rpc("evm_setAutomine", json!([true]));
-    assert_eq!(both.balance(&coin, &payee), 10 * PRICE);
+    chains.reorganise();
+    chains.rpc("anvil_dropAllTransactions", json!([]));
+    chains.rpc("evm_setAutomine", json!([true]));
+    assert_eq!(chains.balance(&coin, &payee), 10 * PRICE);
 
     cluster.write("coins/queue.json", &backup[..20]);
-    let daemon = both.spawn("coins", "gateway run");
-    both.until_state(&stuck, "awaits_finality");
-    both.finalize();
+    let daemon = chains.spawn("coins", "gateway run");
+    chains.until_state(&stuck, "awaits_finality");
+    chains.finalize();
     let is_idle =
         |text: String| text.contains("wmall_evm_queued 0") && text.contains("wmall_evm_healthy 1");
-    both.until("the queue is empty", |_| {
+    chains.until("the queue is empty", |_| {
         http_get(&ops, "/metrics").is_ok_and(is_idle)
     });
     assert_eq!(
-        (both.balance(&coin, &payee), alice.balance(cluster, 1)),
+        (chains.balance(&coin, &payee), alice.balance(cluster, 1)),
         (30 * PRICE, 699_700)
     );
 
     // A successor chain can lack the withdrawal of a payout. Here the vault's owner makes such a payout.
-    let vault = text(&both.status()["vaults"][0]["address"]);
+    let vault = text(&chains.status()["vaults"][0]["address"]);
     let lost = wmall_evm::payout_id(&alice.id(), 30_000, &format!("{payee} 3"));
     let pay = format!("0x054f03d7{lost}{:0>64}{:064x}", &payee[2..], 30_000);
-    both.rpc(
+    chains.rpc(
         "eth_sendTransaction",
         json!([{ "from": ETHERS, "to": vault, "data": pay }]),
     );
     deposit(50);
 
     let until_reported = |parts: &[&str]| {
-        both.until(parts[0], |_| {
+        chains.until(parts[0], |_| {
             let url = format!("http://{ops}/healthz");
             let body = std::process::Command::new("curl")
                 .args(["-s", "--noproxy", "*", &url])
@@ -471,11 +472,11 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
         "coins/evm.toml",
         format!("lost_payouts = 1\n{settings}").as_bytes(),
     );
-    let _daemon = both.spawn("coins", "gateway run");
+    let _daemon = chains.spawn("coins", "gateway run");
     until_reported(&["worth less"]);
 
-    both.finalize();
+    chains.finalize();
     withdraw(&payee, 3);
     until_reported(&["set it to 0"]);
-    assert_eq!(both.balance(&coin, &payee), 33 * PRICE);
+    assert_eq!(chains.balance(&coin, &payee), 33 * PRICE);
 }

@@ -8,18 +8,18 @@ use wmall_client::{ChainError, verify_proof_file};
 use wmall_ledger::{AssetId, Unsigned, holding_key};
 use wmall_tests::browser::Browser;
 
-use super::assets::{User, assert_says, decide};
+use super::assets::{User, assert_contains, decide};
 use super::points::{up_with_merchants, words};
 use super::*;
 
 pub(super) fn signed_in(cluster: &Cluster, user: &User) -> Browser {
-    Browser::signed_in(&cluster.folder(), |challenge| {
+    Browser::signed_in(&cluster.devnet_dir(), |challenge| {
         cluster.run(&["explorer", "sign", "--key", &user.key, challenge])
     })
 }
 
 /// The users of the test, and its transactions: an award to both customers, and a payment by Alice to the shop.
-struct Scene {
+struct ExplorerFixture {
     shop: User,
     till: User,
     alice: User,
@@ -28,7 +28,7 @@ struct Scene {
     payment: Hex,
 }
 
-async fn scene(cluster: &Cluster) -> Scene {
+async fn create_fixture(cluster: &Cluster) -> ExplorerFixture {
     let shop = User::of_devnet(cluster, "merchant-1");
     let [till, alice, bob] = ["till", "alice", "bob"].map(|name| User::new(cluster, name));
     shop.sends(
@@ -70,7 +70,7 @@ async fn scene(cluster: &Cluster) -> Scene {
         status["final_height"].as_u64() >= paid["height"].as_u64()
     });
 
-    Scene {
+    ExplorerFixture {
         shop,
         till,
         alice,
@@ -82,16 +82,16 @@ async fn scene(cluster: &Cluster) -> Scene {
 
 fn check_figures(
     cluster: &Cluster,
-    Scene {
+    ExplorerFixture {
         alice,
         batch,
         payment,
         ..
-    }: &Scene,
+    }: &ExplorerFixture,
 ) {
     let browser = signed_in(cluster, alice);
     let account = format!("/accounts/{}", alice.address);
-    let running = |query: &str| {
+    let running_balances = |query: &str| {
         let page = browser.json(&format!("{account}?{query}"));
         Vec::from_iter(
             page["history"]
@@ -102,13 +102,13 @@ fn check_figures(
         )
     };
     wait_until("the index has the payment", LONG, || {
-        running("asset=TEA") == ["375", "400", "900"]
+        running_balances("asset=TEA") == ["375", "400", "900"]
     });
-    assert_eq!(running("asset=TEA&direction=in"), ["900"]);
-    assert!(running("to=2001-01-01").is_empty());
+    assert_eq!(running_balances("asset=TEA&direction=in"), ["900"]);
+    assert!(running_balances("to=2001-01-01").is_empty());
 
     let history = browser.json(&account).to_string();
-    assert_says(&history, "Converted 500 TEA to 125 NOODLE");
+    assert_contains(&history, "Converted 500 TEA to 125 NOODLE");
     assert!(
         ![
             history,
@@ -119,8 +119,8 @@ fn check_figures(
     );
 
     let csv = String::from_utf8(browser.file(&format!("{account}/history.csv?asset=TEA"))).unwrap();
-    assert_says(&csv, "TEA,-25,375,'==1+1,'@lunch\r\n");
-    assert_says(
+    assert_contains(&csv, "TEA,-25,375,'==1+1,'@lunch\r\n");
+    assert_contains(
         &browser.request("GET /search?q=%40lunch", "").0,
         &format!("/transactions/{payment}"),
     );
@@ -134,7 +134,7 @@ fn check_figures(
         ("/blocks/1/proof".into(), "block"),
     ] {
         let mut file = browser.file(&path);
-        assert_says(
+        assert_contains(
             &cluster
                 .run(&["chain", "verify", "--proof", &cluster.write("proof", &file)])
                 .to_lowercase(),
@@ -149,8 +149,8 @@ fn check_figures(
 
 /// Enables TLS and tokens on validator 4, and checks which calls each role may make. Each role has
 /// a letter, and each call lists the letters of the roles that are allowed.
-async fn check_tokens(cluster: &Cluster, scene: &Scene) {
-    let Scene {
+async fn check_tokens(cluster: &Cluster, scene: &ExplorerFixture) {
+    let ExplorerFixture {
         shop,
         till,
         alice,
@@ -166,7 +166,7 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
         .to_owned();
     let mut remote = String::new();
     cluster.reconfigure("validator-4", |raw| {
-        remote = let_in(cluster, &home, raw);
+        remote = enable_remote_rpc(cluster, &home, raw);
         wmall_tests::section(raw, "rpc").insert("index_blocks".into(), 10_000.into());
     });
 
@@ -276,7 +276,7 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
                 allowed.contains(letter),
                 "{name} as {role}: {result:?}"
             );
-            result.inspect(|why| assert_says(why, "role"));
+            result.inspect(|why| assert_contains(why, "role"));
         }
 
         if letter == 'b' {
@@ -295,13 +295,13 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "test-all"]
-async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
+async fn explorer_and_rpc_tokens_enforce_roles() {
     let cluster = &up_with_merchants(&["2", "--explorer"]);
-    let scene = &scene(cluster).await;
+    let scene = &create_fixture(cluster).await;
     check_figures(cluster, scene);
     check_tokens(cluster, scene).await;
 
-    let visitor = Browser::new(&cluster.folder());
+    let visitor = Browser::new(&cluster.devnet_dir());
     let account = format!("/accounts/{}", scene.alice.address);
     for stranger in [&visitor, &signed_in(cluster, &scene.bob)] {
         for path in [
@@ -310,7 +310,7 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
             account.clone(),
             format!("/merchants/{}", scene.shop.address),
         ] {
-            assert_says(&stranger.request(&format!("GET {path}"), "").0, " 403 ");
+            assert_contains(&stranger.request(&format!("GET {path}"), "").0, " 403 ");
         }
     }
 
@@ -320,11 +320,11 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
         [0, 1, 2].map(|at| holders["holders"][at]["balance"]["units"].clone()),
         ["777", "375", "25"]
     );
-    assert_says(&auditor.json("/")["transactions"][0].to_string(), "25 TEA");
+    assert_contains(&auditor.json("/")["transactions"][0].to_string(), "25 TEA");
     assert_eq!(visitor.json("/")["transactions"][0]["summary"], Value::Null);
 
     let call = json!({ "id": 1, "method": "chain_account", "params": [scene.alice.address] });
-    assert_says(
+    assert_contains(
         &String::from_utf8(visitor.request("POST /app/rpc/0", &call.to_string()).1).unwrap(),
         "role may not",
     );
@@ -334,9 +334,9 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
 }
 
 #[test]
-fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
+fn explorer_locates_protocol_1_block_in_store() {
     let options = ["--protocol", "1", "--segment-blocks", "20", "--explorer"];
-    let cluster = &Cluster::up_with(&[&VALIDATORS_ALONE[..], &options].concat());
+    let cluster = &Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &options].concat());
     let operator = User::operator(cluster);
     let payee = User::new(cluster, "payee");
     let paid = operator.sends(cluster, &["chain", "transfer", &payee.address, "7"]);
@@ -352,7 +352,7 @@ fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
         page["redundancy"], "warning",
         "a single copy survives no loss"
     );
-    assert_says(&page["transactions"][0].to_string(), "Sent 0.07");
+    assert_contains(&page["transactions"][0].to_string(), "Sent 0.07");
     assert_eq!(
         browser.json(&format!("/accounts/{}", payee.address))["balances"][0]["balance"]["units"],
         "7"
@@ -364,7 +364,7 @@ fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "test-all: needs Chromium"]
-async fn consumers_merchants_and_the_council_work_in_a_browser() {
+async fn every_role_works_in_a_browser() {
     let cluster = &up_with_merchants(&[
         "2",
         "--explorer",
@@ -400,7 +400,7 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
     let operator = KeyFile::load(User::operator(cluster).key.as_ref()).unwrap();
     let second = KeyFile::generate().unwrap();
     second
-        .save(&cluster.folder().join("accounts/councillor.key"))
+        .save(&cluster.devnet_dir().join("accounts/councillor.key"))
         .unwrap();
     let mut keys = vec![operator.public(), second.public()];
     keys.sort();
@@ -417,7 +417,7 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
 
 #[test]
 #[ignore = "test-all: needs Chromium"]
-fn customers_and_cashiers_use_their_phones_in_both_languages() {
+fn phone_apps_work_in_both_languages() {
     in_browser(
         &up_with_merchants(&["2", "--explorer", "--production"]),
         "phones",
@@ -426,15 +426,15 @@ fn customers_and_cashiers_use_their_phones_in_both_languages() {
 
 #[test]
 #[ignore = "test-all: needs Chromium"]
-fn a_console_and_a_phone_use_promotions_and_messages() {
-    in_browser(&super::commerce::Scene::new().cluster, "commerce");
+fn console_and_phone_use_promotions_and_messages() {
+    in_browser(&super::commerce::ShopFixture::new().cluster, "commerce");
 }
 
 /// Runs a script of `tests/browser/` against the cluster, and asserts that it succeeds.
 pub(crate) fn in_browser(cluster: &Cluster, script: &str) {
     let output = std::process::Command::new("node")
         .arg(wmall_tests::repository().join(format!("tests/browser/{script}.mjs")))
-        .args([wmall_tests::binary(), cluster.folder()])
+        .args([wmall_tests::binary(), cluster.devnet_dir()])
         .output()
         .expect("no node; `make test-tools` installs it");
     assert!(

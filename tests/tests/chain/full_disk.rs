@@ -23,12 +23,12 @@ fn fill(filler: &Path, left: u64) {
 /// for votes.
 fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
     fill(filler, 120 << 20);
-    let mut victim = Beside::run(config);
-    let key = cluster.folder().join("accounts/operator.key");
+    let mut victim = ExtraNode::run(config);
+    let key = cluster.devnet_dir().join("accounts/operator.key");
     wait_for(cluster, "it starts on that disk", is_active);
 
     for seed in 0.. {
-        if victim.has_ended() {
+        if victim.has_exited() {
             break;
         }
         assert!(seed < 20, "it runs on: {}", victim.log());
@@ -43,7 +43,7 @@ fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
     }
 
     assert!(
-        victim.code() == 1 && victim.log().contains("cannot write to the `b"),
+        victim.wait_for_exit_code() == 1 && victim.log().contains("cannot write to the `b"),
         "{}",
         victim.log()
     );
@@ -57,7 +57,7 @@ fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
 /// is affected. With a full disk it exits, leaving the space reserved for votes intact.
 #[test]
 #[ignore = "test-all: needs root"]
-fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
+fn validator_votes_until_its_disk_is_full() {
     if !is_root() {
         return;
     }
@@ -69,7 +69,7 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     let data = disk.path().join("data");
 
     cluster.devnet("stop", victim, &[]);
-    copy(&home.join("data"), &data);
+    copy_dir(&home.join("data"), &data);
     let config = home.join("validator.toml");
     let text = std::fs::read_to_string(&config).unwrap();
     std::fs::write(&config, format!("data_dir = '{}'\n{text}", data.display())).unwrap();

@@ -3,15 +3,15 @@
 use wmall_chain_api::{Bytes, TransactionState};
 use wmall_ledger::{Unsigned, encode};
 
-use super::assets::{User, assert_says, decide, enact};
+use super::assets::{User, assert_contains, decide, enact};
 use super::points::{up_in_production, up_with_merchants, words};
 use super::*;
 
 /// Starts a follower that all validators allow, and returns its process and its RPC address.
-fn start_follower(cluster: &Cluster) -> (Beside, wmall_proto::Address) {
+fn start_follower(cluster: &Cluster) -> (ExtraNode, wmall_proto::Address) {
     let home = PathBuf::from(cluster.path("follower"));
     let [listen, rpc] = [(); 2].map(|()| wmall_runtime::ports::free().unwrap());
-    let genesis = cluster.folder().join("genesis");
+    let genesis = cluster.devnet_dir().join("genesis");
     let config = home.join("validator.toml").display().to_string();
     std::fs::create_dir(&home).unwrap();
     std::fs::write(&config, format!("name = 'follower'\nlisten = '{listen}'\ngenesis = {genesis:?}\n[rpc]\nlisten = '{rpc}'\n")).unwrap();
@@ -29,12 +29,12 @@ fn start_follower(cluster: &Cluster) -> (Beside, wmall_proto::Address) {
         });
     }
 
-    (Beside::run(Path::new(&config)), rpc.into())
+    (ExtraNode::run(Path::new(&config)), rpc.into())
 }
 
 #[test]
 #[ignore = "test-all"]
-fn follower_relays_again_what_validators_have_lost() {
+fn follower_relays_lost_transactions_again() {
     let cluster = &up_with_merchants(&["0"]);
     let (_follower, address) = start_follower(cluster);
     cluster.observe(|observer| observer.watch_node(address.clone()));
@@ -115,7 +115,7 @@ fn follower_relays_again_what_validators_have_lost() {
     cluster.devnet("stop", VALIDATORS[2], &[]);
     let [from, to] = [2, 3].map(|at| home(cluster, VALIDATORS[at]).join("data/state"));
     std::fs::remove_dir_all(&to).unwrap();
-    copy(&from, &to);
+    copy_dir(&from, &to);
 
     VALIDATORS[2..]
         .iter()
@@ -125,7 +125,7 @@ fn follower_relays_again_what_validators_have_lost() {
 
 #[test]
 #[ignore = "test-all"]
-fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
+fn recovered_merchant_undoes_theft() {
     let cluster = &up_in_production(&["1"]);
     let [shop, gateway] = ["merchant-1", "gateway"].map(|name| User::of_devnet(cluster, name));
     let thief = User::sponsored(cluster, "thief");
@@ -184,7 +184,7 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
         )),
     );
     let positions = || cluster.json(&["chain", "positions", &shop.address]);
-    cluster.wait_answer(
+    cluster.wait_json(
         &["chain", "recovery", "show", &shop.address],
         "the new key",
         LONG,
@@ -233,7 +233,7 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
 
     // In a later file, the same receipt cannot take the card to another number.
     cluster.write("numbers", b"8,receipt\n");
-    assert_says(
+    assert_contains(
         &cluster.fails(&words(&rotate)).stderr,
         "\"8\": the card has already moved",
     );
@@ -244,17 +244,17 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
         &format!("points award --member 9 --points 5 --reference later --member-secret {secret}"),
     );
     cluster.write("numbers", b"8,later\n");
-    assert_says(&cluster.fails(&words(&rotate)).stderr, "an older receipt");
+    assert_contains(&cluster.fails(&words(&rotate)).stderr, "an older receipt");
 
     // A member with open positions cannot leave, and the reserve reports a suspended gateway's
     // backing as out of reach.
-    assert_says(
+    assert_contains(
         &gateway.fails(cluster, &words("member leave")),
         "wmall chain positions",
     );
     enact(cluster, &["member", "suspend", &gateway.address]);
-    assert_says(&cluster.run(&words("reserve show")), "out of reach");
-    cluster.wait_answer(&["health"], "health reports the gateway", LONG, |health| {
+    assert_contains(&cluster.run(&words("reserve show")), "out of reach");
+    cluster.wait_json(&["health"], "health reports the gateway", LONG, |health| {
         health.to_string().contains("BACKING_UNREACHABLE")
     });
 }
@@ -277,7 +277,7 @@ fn early_resume_warns_that_it_unlocks_the_old_key() {
         cluster.path("resume")
     )));
     assert!(drafted.status.success(), "{drafted:?}");
-    assert_says(
+    assert_contains(
         &String::from_utf8_lossy(&drafted.stderr),
         "new key applies only at",
     );

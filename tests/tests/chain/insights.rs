@@ -64,7 +64,7 @@ fn purchases(lines: &Path) -> Vec<Purchase> {
 
 #[test]
 #[ignore = "real: needs the Online Retail data"]
-fn real_segments_and_cohorts_equal_duckdbs_and_recommendations_beat_best_sellers() {
+fn real_insights_match_duckdb_and_beat_best_sellers() {
     let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else {
         return;
     };

@@ -17,7 +17,7 @@ async fn write_until(
     stop: &AtomicBool,
     client: &ChainClient,
     key: KeyFile,
-    least: Stage,
+    ack_stage: Stage,
 ) -> (KeyFile, BTreeSet<Hex>) {
     let mut done = BTreeSet::new();
     let body = |n: u64| {
@@ -30,9 +30,9 @@ async fn write_until(
 
     for n in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
         // Use a new sender each time, because a block skips a transaction whose nonce is already used.
-        if least == Stage::Ordered
+        if ack_stage == Stage::Ordered
             && let Ok(transaction) = client.sign(&KeyFile::generate().unwrap(), body(n)).await
-            && client.send_until(&transaction, least).await.is_ok()
+            && client.send_until(&transaction, ack_stage).await.is_ok()
         {
             done.insert(transaction.unsigned.id().into());
         }
@@ -46,7 +46,7 @@ async fn write_until(
         }
     }
 
-    if least == Stage::Ordered {
+    if ack_stage == Stage::Ordered {
         // Once this transaction is final, so is everything ordered before it.
         client
             .act(&KeyFile::generate().unwrap(), body(0))
@@ -63,13 +63,13 @@ impl Load {
 
     /// Starts writers that count a transaction as acknowledged once it reaches `ack_stage`. Other
     /// transactions may or may not execute.
-    pub(super) fn from_stage(cluster: &Cluster, writers: usize, least: Stage) -> Self {
+    pub(super) fn from_stage(cluster: &Cluster, writers: usize, ack_stage: Stage) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let write = |_| {
             let client = client(cluster);
             let stop = stop.clone();
             let key = KeyFile::generate().unwrap();
-            if wmall_devnet::Layout::new(&cluster.folder()).is_production() {
+            if wmall_devnet::Layout::new(&cluster.devnet_dir()).is_production() {
                 super::assets::decide(cluster, &["permit", &key.account().address()]);
             }
 
@@ -78,7 +78,7 @@ impl Load {
                     .enable_all()
                     .build()
                     .unwrap();
-                runtime.block_on(write_until(&stop, &client, key, least))
+                runtime.block_on(write_until(&stop, &client, key, ack_stage))
             })
         };
 

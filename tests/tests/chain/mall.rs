@@ -3,7 +3,7 @@
 use serde_json::json;
 use wmall_tests::browser::Browser;
 
-use super::assets::{User, assert_says};
+use super::assets::{User, assert_contains};
 use super::explorer::signed_in;
 use super::points::{up_in_production, words};
 use super::*;
@@ -22,7 +22,7 @@ fn assert_nowhere(cluster: &Cluster, text: &str) {
 }
 
 fn open_shop(cluster: &Cluster, shop: &User) {
-    assert_says(
+    assert_contains(
         &shop.fails(cluster, &words("mall open --address-bucket addresses")),
         "--undelete 0s",
     );
@@ -42,13 +42,13 @@ fn open_shop(cluster: &Cluster, shop: &User) {
         "--key",
         &shop.key,
     ];
-    assert_says(&cluster.fails(&import).stderr, "has no shop");
+    assert_contains(&cluster.fails(&import).stderr, "has no shop");
 
     shop.sends(
         cluster,
         &words("mall open --address-bucket addresses --referral 5 --earn 2"),
     );
-    assert_says(&cluster.fails(&import).stderr, "--bucket");
+    assert_contains(&cluster.fails(&import).stderr, "--bucket");
 
     for changed in [2, 0] {
         let imported = cluster.json(&[&import[..], &["--bucket", "products"]].concat());
@@ -59,7 +59,7 @@ fn open_shop(cluster: &Cluster, shop: &User) {
             ),
             (&json!(changed), &json!(["cost"]))
         );
-        cluster.wait_answer(
+        cluster.wait_json(
             &words("mall ls TEA"),
             "both products are listed",
             LONG,
@@ -79,9 +79,9 @@ fn forget_as_writer(cluster: &Cluster) {
 
     let file = cluster.user("client", "buyer", &["addresses:write"]);
     let mut config = read(file.as_ref());
-    let mut chain = read(&cluster.folder().join("client.toml"))["chain"].clone();
+    let mut chain = read(&cluster.devnet_dir().join("client.toml"))["chain"].clone();
     chain["genesis"] = cluster
-        .folder()
+        .devnet_dir()
         .join("genesis")
         .display()
         .to_string()
@@ -92,36 +92,36 @@ fn forget_as_writer(cluster: &Cluster) {
     std::fs::write(&file, config.to_string()).unwrap();
 
     let output = wmall_tests::wmall(&["--config", &file, "order", "forget", "1"]);
-    assert_says(&String::from_utf8_lossy(&output.stderr), "is deleted");
+    assert_contains(&String::from_utf8_lossy(&output.stderr), "is deleted");
 }
 
 fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
-    let visitor = Browser::new(&cluster.folder());
+    let visitor = Browser::new(&cluster.devnet_dir());
     wait_until("the explorer has the rating", LONG, || {
         visitor.json("/mall?words=teas")["products"][0]["rating"]["stars"] == 4
     });
     assert_eq!(visitor.file("/mall/products/2/images/0"), GIF);
 
     let console = format!("/shops/{}", shop.address);
-    let [of_shop, of_buyer, of_referrer] =
+    let [shop_browser, buyer_browser, referrer_browser] =
         [shop, alice, referrer].map(|user| signed_in(cluster, user));
     assert_eq!(
-        [&of_shop, &of_buyer].map(|party| party.json("/orders/1")["state"].clone()),
+        [&shop_browser, &buyer_browser].map(|party| party.json("/orders/1")["state"].clone()),
         ["closed"; 2]
     );
 
-    for stranger in [&visitor, &of_referrer] {
+    for stranger in [&visitor, &referrer_browser] {
         for path in [
             "/orders/1".into(),
             "/orders/disputed".into(),
             format!("{console}/catalogue"),
             format!("{console}/sales.csv"),
         ] {
-            assert_says(&stranger.request(&format!("GET {path}"), "").0, " 403 ");
+            assert_contains(&stranger.request(&format!("GET {path}"), "").0, " 403 ");
         }
     }
 
-    let history = of_referrer
+    let history = referrer_browser
         .json(&format!("/accounts/{}", referrer.address))
         .to_string();
     assert!(
@@ -129,22 +129,23 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
         "{history}"
     );
 
-    let csv = String::from_utf8(of_shop.file(&format!("{console}/sales.csv?by=product"))).unwrap();
-    assert_says(
+    let csv =
+        String::from_utf8(shop_browser.file(&format!("{console}/sales.csv?by=product"))).unwrap();
+    assert_contains(
         &csv,
         ",G1,'=Green tea,2,0,9.0000,0.0000\r\n,MUG,Mug,1,1,12.0000,12.0000\r\n",
     );
 }
 
 #[test]
-fn an_order_is_placed_shipped_partly_returned_and_rated() {
+fn order_is_placed_shipped_returned_and_rated() {
     let cluster = &up_in_production(&["2", "--equity", "--explorer"]);
     let [shop, noodle, gateway, arbiter] = ["merchant-1", "merchant-2", "gateway", "arbiter"]
         .map(|name| User::of_devnet(cluster, name));
     let [alice, referrer] = ["alice", "referrer"].map(|name| User::new(cluster, name));
     let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
     let fails = |user: &User, command: &str, cause: &str| {
-        assert_says(&user.fails(cluster, &words(command)), cause)
+        assert_contains(&user.fails(cluster, &words(command)), cause)
     };
 
     open_shop(cluster, &shop);
@@ -197,13 +198,13 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
         ADDRESS
     );
     fails(&noodle, "order address 1", "may not see");
-    assert_says(
+    assert_contains(
         &cluster
             .fails(&["order", "address", "1", &format!("--key={}", noodle.key)])
             .stderr,
         "does not open",
     );
-    assert_says(
+    assert_contains(
         &cluster.fails(&words("order forget 1")).stderr,
         "not shipped",
     );
@@ -224,8 +225,8 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
         cluster.json(&words("order show 1"))["payout"],
         json!({ "proceeds": "83700", "fee": "1800", "commission": "4500", "points": "18" })
     );
-    assert_says(&cluster.run(&words("settlement show TEA")), "-8.3700");
-    assert_says(&cluster.run(&words("mall product 1")), "4.0 (1)");
+    assert_contains(&cluster.run(&words("settlement show TEA")), "-8.3700");
+    assert_contains(&cluster.run(&words("mall product 1")), "4.0 (1)");
 
     ["Canary Wharf", COST]
         .into_iter()

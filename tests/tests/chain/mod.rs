@@ -35,8 +35,8 @@ use wmall_chain_api::{ChainApiClient, Hex, KeyFile, Stage};
 use wmall_chain_runtime::records::Record;
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_rbft_sim::Rng;
-use wmall_tests::beside::Beside;
-use wmall_tests::faketime::{Clocks, RIGHT, is_there};
+use wmall_tests::beside::ExtraNode;
+use wmall_tests::faketime::{Clocks, NO_OFFSET, is_installed};
 use wmall_tests::{Cluster, wait_until, wmall};
 
 use self::load::Load;
@@ -45,7 +45,7 @@ const LONG: Duration = Duration::from_secs(180);
 const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];
 
 /// Devnet options for four validators and the smallest possible storage cluster.
-const VALIDATORS_ALONE: [&str; 8] = [
+const MINIMAL_CHAIN_OPTIONS: [&str; 8] = [
     "--metadata",
     "1",
     "--data",
@@ -57,7 +57,7 @@ const VALIDATORS_ALONE: [&str; 8] = [
 ];
 
 fn up() -> Cluster {
-    Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0"]].concat())
+    Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &["--segment-blocks", "0"]].concat())
 }
 
 fn client(cluster: &Cluster) -> ChainClient {
@@ -67,7 +67,7 @@ fn client(cluster: &Cluster) -> ChainClient {
 
 /// Waits until the status of all four validators satisfies `holds`.
 fn wait_for(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) {
-    cluster.wait_answer(&["chain", "status"], what, LONG, |status| {
+    cluster.wait_json(&["chain", "status"], what, LONG, |status| {
         status["validators"]
             .as_array()
             .is_some_and(|all| all.len() == 4 && all.iter().all(&holds))
@@ -77,7 +77,7 @@ fn wait_for(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) {
 /// Waits until a receipt's block is final on the first validator, which serves the test's queries.
 fn wait_for_receipt(cluster: &Cluster, receipt: &Value) {
     let height = receipt["height"].as_u64().unwrap();
-    cluster.wait_answer(
+    cluster.wait_json(
         &["chain", "status"],
         "the first validator has come as far",
         LONG,
@@ -157,7 +157,7 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
 
 #[test]
 #[ignore = "test-all"]
-fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
+fn acknowledged_transactions_execute_once_after_kills() {
     let cluster = up();
     let load = Load::from_stage(&cluster, 4, Stage::Ordered);
     let rounds = std::env::var("WMALL_KILLS").map_or(4, |n| n.parse().unwrap());
@@ -179,7 +179,7 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
         .unwrap()
         .chain
         .unwrap();
-    let hasty = ChainClient::new(&config, Duration::from_secs(3)).unwrap();
+    let short_timeout_client = ChainClient::new(&config, Duration::from_secs(3)).unwrap();
     let key = KeyFile::generate().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -191,7 +191,9 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
     }
     .body();
     assert!(
-        runtime.block_on(hasty.act(&key, body)).is_err(),
+        runtime
+            .block_on(short_timeout_client.act(&key, body))
+            .is_err(),
         "two of four have decided alone"
     );
 
@@ -221,14 +223,14 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
     assert_one_chain(&cluster, &acknowledged);
 }
 
-fn copy(from: &Path, to: &Path) {
+fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let to = to.join(entry.file_name());
         let kind = entry.file_type().unwrap();
         if kind.is_dir() {
-            copy(&entry.path(), &to);
+            copy_dir(&entry.path(), &to);
         } else if kind.is_file() {
             // Regular files only, which skips the control socket.
             std::fs::copy(entry.path(), to).unwrap();
@@ -237,12 +239,12 @@ fn copy(from: &Path, to: &Path) {
 }
 
 fn home(cluster: &Cluster, validator: &str) -> PathBuf {
-    cluster.folder().join("nodes").join(validator)
+    cluster.devnet_dir().join("nodes").join(validator)
 }
 
 /// Halts the chain a few blocks above its stable checkpoint, with a vote from `validator` in each of them.
 /// Kills the third validator, so that every quorum needs `validator`, and then freezes `validator`.
-fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
+fn halt_after_votes_of(cluster: &Cluster, validator: &str) {
     cluster.devnet("kill", VALIDATORS[2], &[]);
 
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -258,24 +260,28 @@ fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
     let status = || runtime.block_on(first.statuses()).remove(0).1.unwrap();
 
     let with_all = status().height;
-    let is_amid = || {
+    let is_between_checkpoints = || {
         let now = status();
         now.final_height > with_all && (1..=5).contains(&(now.height - now.final_height))
     };
 
     wait_until("the chain halts between two checkpoints", LONG, || {
         cluster.signal(validator, Signal::CONT);
-        wait_until("it is between two checkpoints", LONG, is_amid);
+        wait_until(
+            "it is between two checkpoints",
+            LONG,
+            is_between_checkpoints,
+        );
         cluster.signal(validator, Signal::STOP);
         // The others drop its connection only long after its last votes have taken effect.
         wait_until("it is missed", LONG, || status().connected == 2);
-        is_amid()
+        is_between_checkpoints()
     });
 }
 
 #[test]
 #[ignore = "test-all"]
-fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
+fn wiped_stale_or_cloned_validator_never_equivocates() {
     let cluster = up();
     let load = Load::begin(&cluster, 2);
     let victim = VALIDATORS[3];
@@ -289,10 +295,10 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
 
     // After a rollback to an older data directory, the validator has no record of some of its own
     // votes, which its peers still hold.
-    let folder = home(&cluster, victim).join("data");
+    let data_dir = home(&cluster, victim).join("data");
     let older = home(&cluster, victim).join("older");
     cluster.devnet("stop", victim, &[]);
-    copy(&folder, &older);
+    copy_dir(&data_dir, &older);
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it votes", is_active);
     let height = cluster.json_any(&["chain", "status"])["final_height"].as_u64();
@@ -300,11 +306,11 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
         v["final_height"].as_u64() > height.map(|h| h + 10)
     });
 
-    halt_behind_votes_of(&cluster, victim);
+    halt_after_votes_of(&cluster, victim);
     cluster.devnet("kill", victim, &[]);
     let newest = home(&cluster, victim).join("newest");
-    std::fs::rename(&folder, &newest).unwrap();
-    std::fs::rename(&older, &folder).unwrap();
+    std::fs::rename(&data_dir, &newest).unwrap();
+    std::fs::rename(&older, &data_dir).unwrap();
 
     let config = home(&cluster, victim).join("validator.toml");
     let check = |path: &Path| {
@@ -321,12 +327,12 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
         [Some(0), Some(78)]
     );
 
-    let mut put_back = Beside::run(&config);
-    assert_eq!(put_back.code(), 5, "{}", put_back.log());
+    let mut rolled_back = ExtraNode::run(&config);
+    assert_eq!(rolled_back.wait_for_exit_code(), 5, "{}", rolled_back.log());
 
     // Restore the newest copy, which has all of its votes. Only one validator may rejoin in ten minutes.
-    std::fs::remove_dir_all(&folder).unwrap();
-    std::fs::rename(&newest, &folder).unwrap();
+    std::fs::remove_dir_all(&data_dir).unwrap();
+    std::fs::rename(&newest, &data_dir).unwrap();
     cluster.devnet("start", VALIDATORS[2], &[]);
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it votes again", is_active);
@@ -339,8 +345,8 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
         twin.join("validator.key"),
     )
     .unwrap();
-    let mut twin = Beside::like(&config, &twin.join("validator.toml"), |_| {});
-    assert_eq!(twin.code(), 5, "{}", twin.log());
+    let mut twin = ExtraNode::from_template(&config, &twin.join("validator.toml"), |_| {});
+    assert_eq!(twin.wait_for_exit_code(), 5, "{}", twin.log());
     wait_for(&cluster, "the first one goes on", is_active);
 
     let (_, acknowledged) = load.end();
@@ -351,8 +357,8 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
 /// clock has its proposals rejected, and does not delay the others.
 #[test]
 #[ignore = "test-all: needs libfaketime"]
-fn clocks_that_are_an_hour_off_stop_no_chain() {
-    if !is_there() {
+fn chain_survives_clocks_an_hour_off() {
+    if !is_installed() {
         return;
     }
 
@@ -377,9 +383,9 @@ fn clocks_that_are_an_hour_off_stop_no_chain() {
     clocks.restart(VALIDATORS[0]);
     grows("it goes on with one that is wrong from the start");
     let is_named = |health: &Value| health.to_string().contains("VALIDATOR_CLOCK_SKEW");
-    cluster.wait_answer(&["health"], "the wrong clock is a finding", LONG, is_named);
+    cluster.wait_json(&["health"], "the wrong clock is a finding", LONG, is_named);
 
-    clocks.set(VALIDATORS[0], RIGHT);
+    clocks.set(VALIDATORS[0], NO_OFFSET);
     clocks.restart(VALIDATORS[0]);
     let (_, acknowledged) = load.end();
     assert_one_chain(&cluster, &acknowledged);
@@ -387,7 +393,7 @@ fn clocks_that_are_an_hour_off_stop_no_chain() {
 
 /// Configures a validator's RPC with TLS and tokens for remote users. Returns the path of a client
 /// configuration.
-fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String {
+fn enable_remote_rpc(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String {
     let certified = rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).unwrap();
     std::fs::write(home.join("rpc.pem"), certified.cert.pem()).unwrap();
     std::fs::write(home.join("rpc.key"), certified.signing_key.serialize_pem()).unwrap();
@@ -416,29 +422,31 @@ fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String
          token = '{at}/token'"
     );
     client.insert("chain".into(), chain.parse::<toml::Table>().unwrap().into());
-    let config = cluster.folder().join("remote.toml");
+    let config = cluster.devnet_dir().join("remote.toml");
     std::fs::write(&config, client.to_string()).unwrap();
     config.display().to_string()
 }
 
 #[test]
 #[ignore = "test-all"]
-fn the_council_replaces_a_machine_under_load() {
+fn council_replaces_validator_under_load() {
     let cluster = up();
     let load = Load::begin(&cluster, 2);
 
     let home = home(&cluster, "validator-5");
     std::fs::create_dir(&home).unwrap();
-    let like = cluster.folder().join("nodes/validator-1/validator.toml");
+    let template = cluster
+        .devnet_dir()
+        .join("nodes/validator-1/validator.toml");
     let first: std::net::SocketAddr = cluster.address("validator-1").parse().unwrap();
     let address =
         std::net::SocketAddr::new(first.ip(), wmall_runtime::ports::free().unwrap().port())
             .to_string();
     let mut remote = String::new();
-    let _fifth = Beside::like(&like, &home.join("validator.toml"), |raw| {
+    let _fifth = ExtraNode::from_template(&template, &home.join("validator.toml"), |raw| {
         raw.insert("name".into(), "validator-5".into());
         raw.insert("listen".into(), address.clone().into());
-        remote = let_in(&cluster, &home, raw);
+        remote = enable_remote_rpc(&cluster, &home, raw);
     });
 
     // Allow both machines as followers: the new one until it joins the validator set, and the old
@@ -460,7 +468,7 @@ fn the_council_replaces_a_machine_under_load() {
     // TLS with a token.
     let note = cluster.write("note", b"from afar");
     let key = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -486,7 +494,7 @@ fn the_council_replaces_a_machine_under_load() {
     wmall_tests::wmall_fails(&record).expect(77, "denied");
 
     let council = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -556,7 +564,7 @@ fn the_council_replaces_a_machine_under_load() {
         validators: config.validators[..1].to_vec(),
         ..config
     };
-    let by_the_old_one = ChainClient::new(&first, LONG).unwrap();
+    let via_replaced = ChainClient::new(&first, LONG).unwrap();
     let key = KeyFile::generate().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -570,7 +578,7 @@ fn the_council_replaces_a_machine_under_load() {
 
     assert_eq!(
         runtime
-            .block_on(by_the_old_one.act(&key, body))
+            .block_on(via_replaced.act(&key, body))
             .unwrap()
             .receipt
             .code,
@@ -587,10 +595,10 @@ fn the_council_replaces_a_machine_under_load() {
 }
 
 #[test]
-fn users_transfer_record_and_read_by_commands() {
+fn cli_transfers_records_and_queries() {
     let cluster = up();
     let key = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -627,7 +635,7 @@ fn users_transfer_record_and_read_by_commands() {
 
     // History by account (sent and received), and by topic.
     let is_indexed = |history: &Value| history.as_array().is_some_and(|entries| entries.len() >= 2);
-    cluster.wait_answer(
+    cluster.wait_json(
         &["chain", "history", &other],
         "the index has both",
         LONG,
@@ -717,16 +725,16 @@ fn users_transfer_record_and_read_by_commands() {
         4
     );
 
-    found_a_successor(&cluster, &key);
+    create_successor_chain(&cluster, &key);
 }
 
 /// A validator that is frozen under load catches up from another validator's snapshot, skipping the blocks
 /// that it missed. Its users' transactions still complete.
 #[test]
 #[ignore = "test-all"]
-fn a_validator_that_was_overtaken_serves_its_users_again() {
+fn lagging_validator_catches_up_and_serves_users() {
     let often = ["--segment-blocks", "20", "--snapshot-blocks", "20"];
-    let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &often].concat());
+    let cluster = Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &often].concat());
     let load = Load::begin(&cluster, 12);
     let height = || {
         cluster.json(&["chain", "status"])["height"]
@@ -778,7 +786,7 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
 
 /// Follows the guide to create a successor chain from the last state, as is needed after more than a third of
 /// the validators have lost all their data.
-pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
+pub(crate) fn create_successor_chain(cluster: &Cluster, council: &str) {
     let run = |args: &[&str]| {
         let output = wmall(args);
         assert!(
@@ -805,7 +813,7 @@ pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
         .display()
         .to_string();
 
-    let old = cluster.folder().join("genesis").display().to_string();
+    let old = cluster.devnet_dir().join("genesis").display().to_string();
     let new = cluster.path("genesis-2");
     let key = KeyFile::load(Path::new(council)).unwrap();
     let genesis = ["chain", "genesis"];

@@ -10,10 +10,10 @@ fn balance(cluster: &Cluster, account: &str) -> u64 {
 
 #[test]
 #[ignore = "test-all"]
-fn payments_are_made_once_and_reported_truthfully() {
+fn payments_execute_once_and_report_their_state() {
     let cluster = up();
     let key = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -74,7 +74,7 @@ fn payments_are_made_once_and_reported_truthfully() {
         "--out",
         &ready,
     ]);
-    cluster.wait_answer(&["chain", "seats"], "it is missed", LONG, |seats| {
+    cluster.wait_json(&["chain", "seats"], "it is missed", LONG, |seats| {
         seats["seats"]
             .as_array()
             .is_some_and(|all| all.iter().any(|seat| seat["connected"] == false))
@@ -122,7 +122,7 @@ fn payments_are_made_once_and_reported_truthfully() {
         unknown.stdout
     );
 
-    cluster.wait_answer(&["chain", "status"], "it has halted", LONG, |status| {
+    cluster.wait_json(&["chain", "status"], "it has halted", LONG, |status| {
         status["halted"].is_string()
     });
     cluster
@@ -130,7 +130,7 @@ fn payments_are_made_once_and_reported_truthfully() {
         .expect(4, "chain_halted");
 
     cluster.devnet("start", VALIDATORS[2], &[]);
-    cluster.wait_answer(&["chain", "tx", id], "it is final", LONG, |found| {
+    cluster.wait_json(&["chain", "tx", id], "it is final", LONG, |found| {
         found["state"] == "final"
     });
     wait_for_receipt(&cluster, &cluster.json(&["chain", "tx", id]));

@@ -6,14 +6,15 @@ use wmall_chain_runtime::{Part, assets};
 use wmall_client::{InvalidDraft, PlanError, SigningAs};
 use wmall_ledger::AssetId;
 
-use super::assets::{User, assert_says};
+use super::assets::{User, assert_contains};
 use super::points::words;
 use super::*;
 
 #[test]
 #[ignore = "test-all"]
-fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account() {
-    let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0"]].concat());
+fn planner_checks_drafts_and_accepts_rotated_key() {
+    let cluster =
+        Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &["--segment-blocks", "0"]].concat());
     let [alice, new, bob] = ["alice", "new", "bob"].map(|name| User::new(&cluster, name));
     User::operator(&cluster).sends(&cluster, &["chain", "transfer", &alice.address, "100"]);
     let [old_key, new_key] = [&alice, &new].map(|user| KeyFile::load(user.key.as_ref()).unwrap());
@@ -98,13 +99,13 @@ fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account
     );
 
     let error = new.fails(&cluster, &words(&format!("{transfer} 71 -o json")));
-    assert_says(&error, r#""name":"insufficient_balance""#);
-    assert_says(&error, "lower the amount");
+    assert_contains(&error, r#""name":"insufficient_balance""#);
+    assert_contains(&error, "lower the amount");
 }
 
 #[test]
 #[ignore = "test-all"]
-fn first_mistakes_point_to_the_next_step() {
+fn beginner_mistakes_print_hints() {
     let directory = tempfile::tempdir().unwrap();
     let keystore = directory.path().join("wallet.pem");
     KeyFile::generate()
@@ -129,7 +130,7 @@ fn first_mistakes_point_to_the_next_step() {
             .env("WMALL_CONFIG", "client.toml")
             .args(words(command))
             .output();
-        assert_says(
+        assert_contains(
             &format!(
                 "{command}: {}",
                 String::from_utf8_lossy(&output.unwrap().stderr)

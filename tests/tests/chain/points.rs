@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use super::assets::{User, assert_says, enact};
+use super::assets::{User, assert_contains, enact};
 use super::*;
 
 pub(super) fn up_with_merchants(options: &[&str]) -> Cluster {
     Cluster::up_with(
         &[
-            &VALIDATORS_ALONE[..],
+            &MINIMAL_CHAIN_OPTIONS[..],
             &["--segment-blocks", "0", "--merchants"],
             options,
         ]
@@ -26,13 +26,13 @@ pub(crate) fn words(command: &str) -> Vec<&str> {
 }
 
 #[test]
-fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
+fn points_are_awarded_converted_and_withdrawn() {
     let cluster = &up_in_production(&["1"]);
     let [shop, till, alice] = ["shop", "till", "alice"].map(|name| User::new(cluster, name));
     let gateway = User::of_devnet(cluster, "gateway");
     let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
     let fails = |user: &User, command: &str, cause: &str| {
-        assert_says(&user.fails(cluster, &words(command)), cause)
+        assert_contains(&user.fails(cluster, &words(command)), cause)
     };
     let shows = |command: &str| cluster.json(&words(command));
 
@@ -50,7 +50,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
             shop.address
         )),
     );
-    assert_says(
+    assert_contains(
         &cluster.run(&["chain", "council", "show", &cluster.path("decision")]),
         "200 POINT",
     );
@@ -178,7 +178,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         gateway.address,
         alice.address
     );
-    assert_says(
+    assert_contains(
         &String::from_utf8_lossy(&wmall_tests::wmall(&words(&own)).stdout),
         "\"out\"",
     );
@@ -204,7 +204,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         "suspended",
     );
     fails(&alice, "exchange sell CAKE --points 50", "suspended");
-    assert_says(
+    assert_contains(
         shows("points ls")[1]["blocked"].as_str().unwrap(),
         "suspended",
     );
@@ -213,7 +213,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
+fn statement_closes_and_export_verifies_offline() {
     let cluster = &up_in_production(&["1", "--settlement-period", "20s"]);
     let [shop, arbiter] = ["merchant-1", "arbiter"].map(|name| User::of_devnet(cluster, name));
     shop.sends(cluster, &words("exchange buy TEA --points 1000"));
@@ -222,7 +222,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
     let all = || cluster.json(&words("settlement ls TEA"));
     let period = all().as_array().unwrap().iter().find(has_purchase).unwrap()["period"].to_string();
     let show = format!("settlement show TEA --period {period}");
-    cluster.wait_answer(&words(&show), "the statement is closed", LONG, |shown| {
+    cluster.wait_json(&words(&show), "the statement is closed", LONG, |shown| {
         shown["state"] == "closed"
     });
 
@@ -271,7 +271,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
     VALIDATORS
         .iter()
         .for_each(|name| cluster.devnet("kill", name, &[]));
-    assert_says(
+    assert_contains(
         &std::fs::read_to_string(&files[0]).unwrap(),
         ",dispute,,,'=1+1",
     );
@@ -294,7 +294,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
     let mut bytes = std::fs::read(&proof).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
     std::fs::write(&proof, bytes).unwrap();
-    assert_says(
+    assert_contains(
         &cluster.fails(&["settlement", "verify", &files[0]]).stderr,
         "not valid",
     );

@@ -2,12 +2,12 @@
 
 use wmall_tests::canary::files_with;
 
-use super::assets::{User, assert_says};
+use super::assets::{User, assert_contains};
 use super::points::words;
 use super::*;
 
 #[test]
-fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
+fn private_record_needs_membership_or_disclosure() {
     const CANARY: &str = "canary-in-a-private-record";
     let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --validators 4 --production"));
     let [shop, bank] = ["shop", "bank"].map(|name| User::sponsored(&cluster, name));
@@ -20,7 +20,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
 
     cluster.run(&words("bucket create invoices --undelete 0s"));
     run(&shop, "create invoices --bucket invoices");
-    assert_says(
+    assert_contains(
         &fails(&bank, &format!("put invoices {file}")),
         "only a member",
     );
@@ -30,8 +30,8 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
         .to_string();
     let get = format!("get invoices {id} -O -");
     let grant = format!("grant invoices {}", bank.address);
-    assert_says(&fails(&bank, &get), "not encrypted to this account");
-    assert_says(&fails(&shop, &grant), "private register");
+    assert_contains(&fails(&bank, &get), "not encrypted to this account");
+    assert_contains(&fails(&shop, &grant), "private register");
 
     bank.sends(&cluster, &words("private register"));
     let stored =
@@ -42,27 +42,27 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     assert_eq!(files_with(&cluster, CANARY), [""; 0]);
 
     let disclosure = cluster.path("disclosure");
-    let genesis = cluster.folder().join("genesis").display().to_string();
+    let genesis = cluster.devnet_dir().join("genesis").display().to_string();
     run(&bank, &format!("disclose invoices {id} -O {disclosure}"));
     run(&shop, &format!("{grant} --revoke"));
-    assert_says(&fails(&bank, &get), "not encrypted to this account");
+    assert_contains(&fails(&bank, &get), "not encrypted to this account");
     assert_eq!(stored(), first, "the file is immutable");
 
     run(&shop, &format!("{grant} --rewrite"));
     assert_eq!(run(&bank, &get), CANARY);
     run(&shop, &format!("{grant} --revoke"));
-    assert_says(&fails(&bank, &get), "not encrypted to this account");
-    cluster.wait_answer(&words("ls invoices --removed"), "expiry", LONG, |removed| {
+    assert_contains(&fails(&bank, &get), "not encrypted to this account");
+    cluster.wait_json(&words("ls invoices --removed"), "expiry", LONG, |removed| {
         removed[0].is_null()
     });
 
-    assert_says(
+    assert_contains(
         &fails(&bank, &format!("purge invoices {id}")),
         "its author or the owner",
     );
     run(&shop, &format!("purge invoices {id}"));
-    assert_says(&fails(&shop, &get), "has been purged");
-    cluster.wait_answer(
+    assert_contains(&fails(&shop, &get), "has been purged");
+    cluster.wait_json(
         &words("bucket show invoices"),
         "an empty bucket",
         LONG,
@@ -79,7 +79,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
 
     let mut altered = std::fs::read(&disclosure).unwrap();
     *altered.last_mut().unwrap() ^= 1;
-    assert_says(
+    assert_contains(
         &String::from_utf8_lossy(&verify(&cluster.write("altered", &altered)).stderr),
         "does not match the commitment",
     );
@@ -87,10 +87,10 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
+fn pseudonymous_holder_pays_and_votes_once() {
     let cluster = Cluster::up_with(
         &[
-            &VALIDATORS_ALONE[..],
+            &MINIMAL_CHAIN_OPTIONS[..],
             &["--segment-blocks", "0", "--production"],
         ]
         .concat(),
@@ -133,8 +133,8 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
             "open menu --issuer {from} --require level=gold --option tea --option rice --allowance 5.00 --budget 50.00"
         ),
     );
-    assert_says(&fails(&session, &iron), "\"gold\" is required");
-    assert_says(&fails(&alice, &gold), "links it to the pseudonym");
+    assert_contains(&fails(&session, &iron), "\"gold\" is required");
+    assert_contains(&fails(&alice, &gold), "links it to the pseudonym");
 
     let draft = cluster.path("enrol.draft");
     let shown = cluster.run(&words(&format!(
@@ -165,9 +165,9 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
     for user in [&alice, &session] {
         let denied =
             wmall_tests::wmall_fails(&["--config", &visitor, "chain", "account", &user.address]);
-        assert_says(&denied.stderr, "token");
+        assert_contains(&denied.stderr, "token");
     }
-    assert_says(
+    assert_contains(
         &session.fails(&cluster, &["chain", "transfer", &bob.address, "1"]),
         "token",
     );
@@ -175,7 +175,7 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
     sends(&session, &format!("pay {menu} --amount 2.00"));
     sends(&session, &format!("vote {menu} rice"));
     sends(&second, &gold);
-    assert_says(
+    assert_contains(
         &fails(&second, &format!("vote {menu} tea")),
         "already voted",
     );
@@ -193,11 +193,11 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
+fn only_parties_and_auditor_see_hidden_amount() {
     const CANARY: u64 = 123_456_789;
     let cluster = Cluster::up_with(
         &[
-            &VALIDATORS_ALONE[..],
+            &MINIMAL_CHAIN_OPTIONS[..],
             &["--segment-blocks", "0", "--production"],
         ]
         .concat(),
@@ -216,12 +216,12 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
             .unwrap()
     };
 
-    assert_says(&fails(&alice, "shield 900000000"), "hidden enable");
+    assert_contains(&fails(&alice, "shield 900000000"), "hidden enable");
     sends(&alice, "enable");
     sends(&alice, "shield 900000000");
 
     let transfer = format!("transfer {} {CANARY} --reference invoice-7", bob.address);
-    assert_says(&fails(&alice, &transfer), "private register");
+    assert_contains(&fails(&alice, &transfer), "private register");
     [&bob, &auditor]
         .iter()
         .for_each(|user| drop(user.sends(&cluster, &words("private register"))));
@@ -232,11 +232,11 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
         (&retry["id"], [900_000_000 - CANARY, CANARY])
     );
 
-    assert_says(
+    assert_contains(
         &fails(&alice, &transfer.replace(&CANARY.to_string(), "5")),
         "different payment",
     );
-    assert_says(
+    assert_contains(
         &fails(&alice, "unshield 5 --reference invoice-7"),
         "different payment",
     );
@@ -259,21 +259,21 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
     );
 
     sends(&bob, "unshield 789");
-    assert_says(&fails(&bob, &format!("unshield {CANARY}")), "too low");
+    assert_contains(&fails(&bob, &format!("unshield {CANARY}")), "too low");
 
     let enable = format!("enable --auditor {}", auditor.address);
-    assert_says(&fails(&alice, &enable), "while the pool is empty");
+    assert_contains(&fails(&alice, &enable), "while the pool is empty");
     sends(&alice, &format!("unshield {}", 900_000_000 - CANARY));
     sends(&bob, &format!("unshield {}", CANARY - 789));
     sends(&alice, &enable);
 
     let draft = cluster.path("payment.draft");
-    assert_says(&fails(&bob, "shield 5000"), "auditor must sign");
+    assert_contains(&fails(&bob, "shield 5000"), "auditor must sign");
     cluster.run(&words(&format!(
         "hidden shield 5000 --draft {draft} --key {}",
         bob.key
     )));
-    assert_says(
+    assert_contains(
         &fails(&alice, &format!("audit {draft} --sign")),
         "this key as its auditor",
     );

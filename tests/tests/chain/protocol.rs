@@ -5,9 +5,9 @@ use super::*;
 
 #[test]
 #[ignore = "test-all"]
-fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
+fn chain_upgrades_under_load_and_replays_archive() {
     let options = ["--protocol", "1", "--segment-blocks", "20"];
-    let cluster = &Cluster::up_with(&[&VALIDATORS_ALONE[..], &options].concat());
+    let cluster = &Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &options].concat());
     let operator = User::operator(cluster);
     let payee = User::new(cluster, "payee");
     let load = Load::begin(cluster, 2);
@@ -52,7 +52,7 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
 
     let last =
         operator.sends(cluster, &["chain", "transfer", &payee.address, "1"])["height"].as_u64();
-    cluster.wait_answer(
+    cluster.wait_json(
         &["chain", "status"],
         "both protocols are archived",
         LONG,
@@ -68,7 +68,7 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
 
     let (_, acknowledged) = load.end();
     assert_one_chain(cluster, &acknowledged);
-    let log = std::fs::read_to_string(cluster.folder().join("logs/validator-1.log")).unwrap();
+    let log = std::fs::read_to_string(cluster.devnet_dir().join("logs/validator-1.log")).unwrap();
     assert!(log.contains("replayed blocks from the archive"), "{log}");
 
     let statement = cluster.json(&["chain", "statement", &payee.address]);

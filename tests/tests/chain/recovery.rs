@@ -1,12 +1,12 @@
 //! Lost keys and mistakes on a production devnet, as docs/guides/keys.md handles them.
 
-use super::assets::{User, assert_says, enact};
+use super::assets::{User, assert_contains, enact};
 use super::points::{up_in_production, words};
 use super::*;
 
 #[test]
 #[ignore = "test-all"]
-fn rotated_and_recovered_keys_keep_the_account_working() {
+fn account_survives_key_rotation_and_recovery() {
     let cluster = &up_in_production(&["1"]);
     let [shop, gateway] = ["merchant-1", "gateway"].map(|name| User::of_devnet(cluster, name));
     let [alice, guardian, till] =
@@ -41,11 +41,11 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
     let lunch = "points redeem --merchant TEA --points 10 --reference lunch";
     let first = sends(&alice, lunch);
     assert_eq!(sends(&alice, lunch)["id"], first["id"]);
-    let of_till = cluster.signer_config(&["--key", &till.key]);
+    let till_config = cluster.signer_config(&["--key", &till.key]);
     assert!(
         wmall_tests::wmall(&[
             "-c",
-            &of_till,
+            &till_config,
             "chain",
             "reference",
             &alice.address,
@@ -88,7 +88,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         "the old key opens no new note"
     );
     sends(&rotated, "hidden unshield --asset POINT --amount 25");
-    assert_says(
+    assert_contains(
         &alice.fails(cluster, &words("exchange sell TEA --points 5")),
         "not authorized",
     );
@@ -120,7 +120,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
             alice.address, recovered.public_key
         ),
     );
-    cluster.wait_answer(
+    cluster.wait_json(
         &["chain", "recovery", "show", &alice.address],
         "the new key",
         LONG,
@@ -144,7 +144,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         shop.key
     );
     std::fs::write(&numbers, "8\n").unwrap();
-    assert_says(
+    assert_contains(
         &cluster.fails(&words(&command)).stderr,
         "70 points are under member numbers",
     );
@@ -169,13 +169,13 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         ),
     );
     let next = format!("points rotate-secret {numbers} -O {secret}-2 --member-secret {secret}");
-    assert_says(
+    assert_contains(
         &shop.fails(cluster, &words(&next)),
         "4 pending points are under member numbers",
     );
 
     let audit = wmall_tests::wmall(&["-c", &cluster.config(), "chain", "audit"]);
-    assert_says(
+    assert_contains(
         &String::from_utf8_lossy(&audit.stderr),
         "invariants of all modules hold",
     );

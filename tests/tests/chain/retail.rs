@@ -41,7 +41,7 @@ impl Sale {
         self.goods - self.discount + self.postage
     }
 
-    fn left(&self, sku: &str) -> u32 {
+    fn unreturned_units(&self, sku: &str) -> u32 {
         let sum = |all: &[Units]| {
             all.iter()
                 .filter(|line| line.sku == sku)
@@ -73,7 +73,7 @@ pub(super) fn output_of(command: &mut Command) -> String {
 /// variant with the SKU `CODE@PRICE`.
 fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
     let mut sales = Vec::<Sale>::new();
-    let mut of_buyer = BTreeMap::<String, Vec<usize>>::new();
+    let mut sales_by_buyer = BTreeMap::<String, Vec<usize>>::new();
     for row in output_of(Command::new("gzip").arg("-dc").arg(lines))
         .lines()
         .skip(1)
@@ -97,7 +97,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
         } else {
             customer.into()
         };
-        let own = of_buyer.entry(buyer.clone()).or_default();
+        let own = sales_by_buyer.entry(buyer.clone()).or_default();
         let value = 10 * (quantity * price).unsigned_abs();
         let is_postage = POSTAGE.contains(&code);
 
@@ -106,7 +106,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
             let fits = |sale: &Sale| match code {
                 _ if is_postage => sale.postage >= value,
                 "D" => sale.discount + value < sale.goods,
-                _ => sale.left(&units.sku) >= units.quantity,
+                _ => sale.unreturned_units(&units.sku) >= units.quantity,
             };
             match own.iter().rfind(|at| fits(&sales[**at])) {
                 Some(at) if is_postage => sales[*at].postage -= value,
@@ -318,7 +318,11 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
     }
 
     let is_returned = |sale: &Sale| !sale.returns.is_empty();
-    let is_kept = |sale: &Sale| sale.lines.iter().any(|line| sale.left(&line.sku) > 0);
+    let is_kept = |sale: &Sale| {
+        sale.lines
+            .iter()
+            .any(|line| sale.unreturned_units(&line.sku) > 0)
+    };
     let phases: [Phase<'_>; 6] = [
         (true, &|_| Some(Step::Accept)),
         (true, &|_| {
@@ -339,14 +343,14 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
         (false, &|sale| is_kept(sale).then_some(Step::Close)),
     ];
 
-    for (is_of_shop, step) in phases {
+    for (shop_acts, step) in phases {
         let steps = sales.iter().zip(&numbers).filter_map(|(sale, order)| {
             let body = Act::Update {
                 order: *order,
                 step: step(sale)?,
             }
             .body();
-            Some((if is_of_shop { shop.clone() } else { sale.key() }, body))
+            Some((if shop_acts { shop.clone() } else { sale.key() }, body))
         });
         sender.send(steps).await;
     }
@@ -354,7 +358,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
 
 /// Returns the sum of each kind of line over the shop's statements, once the open statement has
 /// closed.
-async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64> {
+async fn statement_totals(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64> {
     let chain = client(cluster);
     let mut sums = BTreeMap::new();
     let period = || {
@@ -437,7 +441,10 @@ async fn real_shop_is_replayed_and_its_statements_match() {
         [&shop, &gateway].map(|user| KeyFile::load(user.key.as_ref()).unwrap()),
     )
     .await;
-    assert_eq!(json!(stated(cluster, shop.id()).await), expected["lines"]);
+    assert_eq!(
+        json!(statement_totals(cluster, shop.id()).await),
+        expected["lines"]
+    );
 
     let report = cluster.json(&words("mall sales TEA --by day"));
     assert_eq!(

@@ -2,17 +2,17 @@
 
 use std::process::Command;
 
-use super::assets::{User, assert_says, decide};
+use super::assets::{User, assert_contains, decide};
 use super::points::up_with_merchants;
 use super::*;
 
 /// A directory in which both packages are installed.
-pub(crate) struct Installed<'a> {
+pub(crate) struct InstalledSdks<'a> {
     cluster: &'a Cluster,
     directory: tempfile::TempDir,
 }
 
-impl<'a> Installed<'a> {
+impl<'a> InstalledSdks<'a> {
     pub(super) fn new(cluster: &'a Cluster) -> Self {
         Self::from_source(cluster, wmall_tests::repository())
     }
@@ -97,7 +97,7 @@ impl<'a> Installed<'a> {
 
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
-fn the_python_and_typescript_packages_work_outside_the_checkout() {
+fn sdks_work_outside_the_checkout() {
     let cluster = &up_with_merchants(&["2", "--equity"]);
     // A new epoch makes the light clients follow the validator sets.
     decide(cluster, &["seats"]);
@@ -105,7 +105,7 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
         status["epoch"] == 1
     });
 
-    let installed = &Installed::new(cluster);
+    let installed = &InstalledSdks::new(cluster);
     installed.save_example("client/python", &["example.py"]);
     installed.save_example("client/js", &["example.mjs", "example.ts"]);
 
@@ -127,7 +127,7 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
                 let printed = installed.shell(example);
                 ["100 TEA\n", "100 NOODLE\n"]
                     .iter()
-                    .for_each(|line| assert_says(&printed, line));
+                    .for_each(|line| assert_contains(&printed, line));
                 installed.shell(tests);
             });
         }
@@ -155,9 +155,9 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
 
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
-fn both_packages_work_for_a_holder_with_a_rotated_key_and_for_a_till() {
+fn sdks_support_rotated_keys_and_tills() {
     let cluster = &super::points::up_in_production(&["1", "--explorer"]);
-    let installed = Installed::new(cluster);
+    let installed = InstalledSdks::new(cluster);
     let alice = User::new(cluster, "alice");
     let shop = KeyFile::load(User::of_devnet(cluster, "merchant-1").key.as_ref()).unwrap();
     let batch = wmall_chain_runtime::assets::Act::Transfer {
@@ -224,16 +224,17 @@ node customer.mjs python till.py && node customer.mjs node till.js"#));
 
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
-fn a_shop_and_its_buyer_use_both_packages_and_duckdb() {
-    let scene = super::commerce::Scene::new();
+fn shop_and_buyer_use_sdks_and_duckdb() {
+    let scene = super::commerce::ShopFixture::new();
     let cluster = &scene.cluster;
-    Installed::new(cluster).shell(&(scene.variables() + "; python commerce.py; node commerce.mjs"));
+    InstalledSdks::new(cluster)
+        .shell(&(scene.export_variables() + "; python commerce.py; node commerce.mjs"));
     assert_eq!(
         scene.texts(&scene.shop, "--order 1"),
         serde_json::json!(["from JS 好", "from Python 好"])
     );
 
-    scene.gets(
+    scene.json_as(
         &scene.shop,
         &format!("data export --shop TEA --dir {}", cluster.path("tables")),
     );

@@ -2,20 +2,20 @@
 
 use serde_json::json;
 
-use super::assets::{User, assert_says, decide};
-use super::commerce::Scene;
+use super::assets::{User, assert_contains, decide};
+use super::commerce::ShopFixture;
 use super::points::words;
-use super::sdk::Installed;
+use super::sdk::InstalledSdks;
 use super::*;
 
 /// Replaces the chain by one that starts from the first validator's snapshot.
-fn found_successor(cluster: &Cluster, operator: &User) {
+fn switch_to_successor(cluster: &Cluster, operator: &User) {
     let run = |args: &[&str]| {
         let output = wmall(args);
         assert!(output.status.success(), "{args:?}: {output:?}");
     };
     let text = |path: PathBuf| path.display().to_string();
-    let genesis = text(cluster.folder().join("genesis"));
+    let genesis = text(cluster.devnet_dir().join("genesis"));
     let next = cluster.path("next");
 
     VALIDATORS
@@ -69,8 +69,8 @@ fn rows(cluster: &Cluster, table: &str) -> Vec<Value> {
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
 fn statements_timers_and_exports_survive_a_successor() {
-    let scene = Scene::new();
-    let Scene {
+    let scene = ShopFixture::new();
+    let ShopFixture {
         cluster,
         shop,
         alice,
@@ -88,18 +88,19 @@ fn statements_timers_and_exports_survive_a_successor() {
         )
     };
     let export_shop = || {
-        scene.gets(
+        scene.json_as(
             shop,
             &format!("data export --shop TEA --dir {}", cluster.path("shop")),
         )
     };
     let export_all = || cluster.json(&["data", "export", "--all", "--dir", &cluster.path("all")]);
-    let packages = Installed::new(cluster);
-    let script = |commands: &str| packages.shell(&format!("{}; {commands}", scene.variables()));
+    let packages = InstalledSdks::new(cluster);
+    let script =
+        |commands: &str| packages.shell(&format!("{}; {commands}", scene.export_variables()));
 
     // The shop's export ends before the snapshot, and the auditor's export ends after it.
     script("node successor.mjs before");
-    scene.gets(
+    scene.json_as(
         shop,
         "points award --member 7 --points 70 --reference earlier",
     );
@@ -120,7 +121,7 @@ fn statements_timers_and_exports_survive_a_successor() {
         export_all()["height"].as_u64() >= undone
     });
 
-    found_successor(cluster, &operator);
+    switch_to_successor(cluster, &operator);
     decide(cluster, &["seats"]);
     wait_for(cluster, "the next epoch", |v| v["epoch"] == 1);
     operator.sends(cluster, &["chain", "transfer", &shop.address, "1"]);
@@ -133,7 +134,7 @@ fn statements_timers_and_exports_survive_a_successor() {
         v["final_height"].as_u64() >= cancelled["height"].as_u64()
     });
 
-    let statement = scene.gets(
+    let statement = scene.json_as(
         shop,
         &format!("chain statement {} --asset POINT", shop.address),
     );
@@ -148,7 +149,7 @@ fn statements_timers_and_exports_survive_a_successor() {
 
     let again = export_shop();
     assert_eq!([&again["gaps"], &again["rows"]], [&json!([]), &json!({})]);
-    assert_says(
+    assert_contains(
         &json!(rows(cluster, "shop/opening_balances")).to_string(),
         &format!("\"units\":{inherited}"),
     );
@@ -163,7 +164,7 @@ fn statements_timers_and_exports_survive_a_successor() {
         .truncate(1);
     let [partial, completed] = [single.to_string(), complete].map(|text| {
         std::fs::write(&config, text).unwrap();
-        scene.gets(
+        scene.json_as(
             shop,
             &format!("data export --shop TEA --dir {}", cluster.path("new")),
         )
@@ -207,15 +208,15 @@ fn statements_timers_and_exports_survive_a_successor() {
         let file = cluster.write("numbers", numbers);
         format!("points rotate-secret {file} -O {secret} --lost-secret")
     };
-    scene.gets(shop, &rotate(b""));
-    scene.gets(shop, &rotate(b"7,earlier"));
-    let card = scene.gets(
+    scene.json_as(shop, &rotate(b""));
+    scene.json_as(shop, &rotate(b"7,earlier"));
+    let card = scene.json_as(
         shop,
         &format!("points balance --member 7 --member-secret {secret}"),
     );
     assert_eq!(card["balance"], "70");
 
-    scene.gets(
+    scene.json_as(
         shop,
         &format!("points award --member 9 --points 5 --reference later --member-secret {secret}"),
     );

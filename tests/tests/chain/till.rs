@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use aws_lc_rs::hmac;
 use serde_json::json;
 
-use super::assets::{User, assert_says};
+use super::assets::{User, assert_contains};
 use super::points::{up_in_production, words};
 use super::*;
 
@@ -22,7 +22,7 @@ pub(crate) fn card(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
 fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Value, Value) {
     let import = [&["points", "import", "--key", &shop.key], options].concat();
     let mut first = cluster.spawn(&import);
-    cluster.wait_answer(
+    cluster.wait_json(
         &words("points show TEA"),
         "some rows are recorded",
         LONG,
@@ -48,7 +48,7 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
 
 #[test]
 #[ignore = "test-all"]
-fn an_import_counts_once_despite_kills() {
+fn import_counts_once_despite_kills() {
     let cluster = &up_in_production(&["1"]);
     let shop = User::of_devnet(cluster, "merchant-1");
 
@@ -63,7 +63,7 @@ fn an_import_counts_once_despite_kills() {
     let file = cluster.write("sales.csv", text.as_bytes());
 
     let import = |file: &str, per| shop.fails(cluster, &["points", "import", file, "--per", per]);
-    assert_says(
+    assert_contains(
         &import(
             &cluster.write("bad.csv", format!("{text}R;1;x").as_bytes()),
             "1",
@@ -92,7 +92,7 @@ fn an_import_counts_once_despite_kills() {
         );
     }
 
-    assert_says(
+    assert_contains(
         &import(
             &cluster.write("start.csv", b"reference,member,amount\nR0,M0,-50.99"),
             "2",
@@ -126,7 +126,7 @@ fn real_year_of_invoices_is_imported_despite_kills() {
     );
     assert_eq!(card(cluster, &shop, "17850"), (5277, 0));
 
-    let visitor = wmall_tests::browser::Browser::new(&cluster.folder());
+    let visitor = wmall_tests::browser::Browser::new(&cluster.devnet_dir());
     let page = visitor.json("/assets/TEA");
     assert_eq!(
         [&page["supply"]["amount"], &page["customer_debts"]["amount"]],
@@ -148,7 +148,7 @@ const chain = new Client(process.env.WMALL_VALIDATORS.split(","), process.env.WM
 const shop = await Key.load(process.env.WMALL_KEY);
 const [{ supply }, { debt }] = [await chain.asset("TEA"), await chain.tableEntry("points.programs", shop.address)];
 console.log(`${supply} ${debt} ${(await chain.card("TEA", "17850", shop.memberSecret())).balance}`);'"#;
-    let printed = super::sdk::Installed::new(cluster).shell(&(access + script));
+    let printed = super::sdk::InstalledSdks::new(cluster).shell(&(access + script));
     assert_eq!(printed, "8306446 13207 5277\n".repeat(2));
 }
 
@@ -226,7 +226,7 @@ impl Connector {
 
     fn wait_for_health(&self, parts: &[&str]) {
         wait_until(&format!("the connector reports {parts:?}"), LONG, || {
-            wmall_tests::http_ask(&self.1, "/healthz", "", LONG)
+            wmall_tests::http_get_raw(&self.1, "/healthz", "", LONG)
                 .is_ok_and(|response| parts.iter().all(|part| response.contains(part)))
         });
     }
@@ -290,7 +290,7 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
         .unwrap()
         .unwrap()
         .path();
-    assert_says(&std::fs::read_to_string(&rejected).unwrap(), "used");
+    assert_contains(&std::fs::read_to_string(&rejected).unwrap(), "used");
     std::fs::remove_file(rejected).unwrap();
     connector.wait_for_health(&[" 200 "]);
 }
@@ -323,7 +323,7 @@ fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
         &hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes()),
         body.as_bytes(),
     );
-    assert_says(
+    assert_contains(
         head,
         &format!("sha256={}", Hex(tag.as_ref().try_into().unwrap())),
     );
@@ -332,7 +332,7 @@ fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
 
 #[test]
 #[ignore = "test-all"]
-fn a_shops_system_and_the_ledger_stay_in_step() {
+fn shop_system_and_ledger_stay_in_sync() {
     let cluster = &up_in_production(&["2"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let with_file = |command: &str, text: &str| {
@@ -379,7 +379,7 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
     );
     let rows = "reference,member,amount,original reference\nC1,,-5,R3\nused,2,7,\nR3,1,30,\nC2,2,-1,lost\nR4,2,40,\n";
     for _ in 0..2 {
-        assert_says(
+        assert_contains(
             &shop.fails(cluster, &words(&with_file("import --per 1", rows))),
             "2 bad rows",
         );
@@ -426,7 +426,7 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
         ))["equal"],
         4
     );
-    assert_says(
+    assert_contains(
         &shop.fails(
             cluster,
             &words(&with_file(
@@ -484,7 +484,7 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
         &format!("connector opening --member-secret {rotated}"),
         "member,points\n1,100",
     );
-    assert_says(
+    assert_contains(
         &shop.fails(cluster, &words(&again)),
         "earlier member secret",
     );

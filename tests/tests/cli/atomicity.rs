@@ -18,24 +18,24 @@ const LIMIT: Duration = Duration::from_secs(30);
 
 #[test]
 #[ignore = "test-all"]
-fn commands_are_whole() {
+fn commands_are_atomic() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
 
     two_gets_into_one_file(&cluster);
-    a_get_that_is_ended_leaves_nothing(&cluster);
-    what_is_no_plain_file_stays_what_it_is(&cluster);
-    nobody_reads_any_more(&cluster);
-    a_client_may_rest(&cluster);
-    listings_reach_their_end(&cluster);
-    a_bucket_that_holds_objects_keeps_its_trash(&cluster);
-    who_is_revoked_is_found_by_the_name(&cluster);
-    nodes_that_start_at_once_are_all_known(&cluster);
+    interrupted_get_leaves_no_file(&cluster);
+    output_fifo_is_not_replaced(&cluster);
+    closed_stdout_exits_quietly(&cluster);
+    idle_client_keeps_full_timeout(&cluster);
+    paged_listings_are_complete(&cluster);
+    rejected_bucket_purge_keeps_trash(&cluster);
+    revoke_finds_role_by_name(&cluster);
+    concurrent_node_starts_are_tracked(&cluster);
 }
 
 /// Lists the names in a directory that start with a dot, as unfinished output files do.
-fn hidden(folder: &std::path::Path) -> Vec<String> {
-    let names = std::fs::read_dir(folder)
+fn hidden_files(dir: &std::path::Path) -> Vec<String> {
+    let names = std::fs::read_dir(dir)
         .unwrap()
         .map(|e| e.unwrap().file_name().into_string().unwrap());
     names.filter(|n| n.starts_with('.')).collect()
@@ -56,9 +56,9 @@ fn two_gets_into_one_file(cluster: &Cluster) {
         cluster.put(&file, &[name]);
     }
 
-    let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("out").display().to_string();
-    let own = folder.path().join("out.part");
+    let dir = tempfile::tempdir().unwrap();
+    let out = dir.path().join("out").display().to_string();
+    let own = dir.path().join("out.part");
     std::fs::write(&own, "the user's own").unwrap();
 
     for _ in 0..3 {
@@ -72,12 +72,12 @@ fn two_gets_into_one_file(cluster: &Cluster) {
     }
 
     assert_eq!(std::fs::read(&own).unwrap(), b"the user's own");
-    assert_eq!(hidden(folder.path()), [""; 0]);
+    assert_eq!(hidden_files(dir.path()), [""; 0]);
 }
 
-fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
-    let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("out").display().to_string();
+fn interrupted_get_leaves_no_file(cluster: &Cluster) {
+    let dir = tempfile::tempdir().unwrap();
+    let out = dir.path().join("out").display().to_string();
     let data = ["data-1", "data-2", "data-3"];
     data.iter()
         .for_each(|node| cluster.signal(node, Signal::STOP));
@@ -85,7 +85,7 @@ fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
     for signal in [Signal::TERM, Signal::INT] {
         let mut get = cluster.spawn(&["get", "b/one", "-O", &out]);
         wait_until("the get has begun its file", LIMIT, || {
-            !hidden(folder.path()).is_empty()
+            !hidden_files(dir.path()).is_empty()
         });
         kill_process(Pid::from_child(&get), signal).unwrap();
         exit_of(&mut get);
@@ -94,7 +94,7 @@ fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
             Some(signal.as_raw()),
             "by the signal, as shells expect"
         );
-        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
     }
 
     data.iter()
@@ -110,12 +110,12 @@ fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
         .fails(&["get", "b/one", "-O", &format!("{out}/below")])
         .expect(1, "local");
     assert!(std::fs::read(&out).unwrap() == before);
-    assert_eq!(hidden(folder.path()), [""; 0]);
+    assert_eq!(hidden_files(dir.path()), [""; 0]);
 }
 
-fn what_is_no_plain_file_stays_what_it_is(cluster: &Cluster) {
-    let folder = tempfile::tempdir().unwrap();
-    let pipe = folder.path().join("pipe");
+fn output_fifo_is_not_replaced(cluster: &Cluster) {
+    let dir = tempfile::tempdir().unwrap();
+    let pipe = dir.path().join("pipe");
     assert!(
         Command::new("mkfifo")
             .arg(&pipe)
@@ -137,7 +137,7 @@ fn what_is_no_plain_file_stays_what_it_is(cluster: &Cluster) {
 
     // The same holds for a snapshot, which is verified before any of it is written to the pipe.
     let mut save = cluster.spawn(&["meta", "snapshot", "save", &path]);
-    let kept = folder.path().join("kept");
+    let kept = dir.path().join("kept");
     std::io::copy(
         &mut std::fs::File::open(&pipe).unwrap(),
         &mut std::fs::File::create(&kept).unwrap(),
@@ -152,7 +152,7 @@ fn what_is_no_plain_file_stays_what_it_is(cluster: &Cluster) {
     assert!(std::fs::metadata(&pipe).unwrap().file_type().is_fifo());
 }
 
-fn nobody_reads_any_more(cluster: &Cluster) {
+fn closed_stdout_exits_quietly(cluster: &Cluster) {
     // Close stdout of a command that prints a line and then waits, and of one that prints nothing.
     let mut follow = cluster.spawn(&["events", "-f", "--first", "1"]);
     let mut line = String::new();
@@ -178,13 +178,13 @@ fn nobody_reads_any_more(cluster: &Cluster) {
     stdout.read_exact(&mut first).unwrap();
     drop(stdout);
     assert_eq!(exit_of(&mut get), 141);
-    let mut said = String::new();
+    let mut stderr = String::new();
     get.stderr
         .take()
         .unwrap()
-        .read_to_string(&mut said)
+        .read_to_string(&mut stderr)
         .unwrap();
-    assert_eq!(said, "", "who stopped reading knows");
+    assert_eq!(stderr, "", "who stopped reading knows");
 }
 
 /// Puts and removes a few names so often that their noncurrent versions fill more than one page.
@@ -224,7 +224,7 @@ fn make_trash(cluster: &Cluster, rounds: usize) {
 }
 
 /// A program may send its first request long after connecting, and still gets its full timeout.
-fn a_client_may_rest(cluster: &Cluster) {
+fn idle_client_keeps_full_timeout(cluster: &Cluster) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let mut config = ClientConfig::load(std::path::Path::new(&cluster.config())).unwrap();
@@ -236,7 +236,7 @@ fn a_client_may_rest(cluster: &Cluster) {
     });
 }
 
-fn listings_reach_their_end(cluster: &Cluster) {
+fn paged_listings_are_complete(cluster: &Cluster) {
     cluster.run(&["bucket", "create", "many"]);
     make_trash(cluster, 1120);
     let removed = cluster.json(&["ls", "many", "--removed"]);
@@ -275,9 +275,9 @@ fn listings_reach_their_end(cluster: &Cluster) {
         "{said}"
     );
 
-    let (rest, said) = page(&["--after", name, "--former", &version]);
+    let (rest, stderr) = page(&["--after", name, "--former", &version]);
     assert!(rest == removed[1010..]);
-    assert_eq!(said, "");
+    assert_eq!(stderr, "");
 
     // A name may look like an option.
     let file = cluster.write("in", b"x");
@@ -297,7 +297,7 @@ fn listings_reach_their_end(cluster: &Cluster) {
     assert_eq!(names(&["--after", "-q", "--limit", "1"]), ["z"]);
 }
 
-fn a_bucket_that_holds_objects_keeps_its_trash(cluster: &Cluster) {
+fn rejected_bucket_purge_keeps_trash(cluster: &Cluster) {
     cluster
         .fails(&["bucket", "rm", "many", "--purge"])
         .expect(1, "not_empty");
@@ -334,7 +334,7 @@ fn a_bucket_that_holds_objects_keeps_its_trash(cluster: &Cluster) {
     );
 }
 
-fn who_is_revoked_is_found_by_the_name(cluster: &Cluster) {
+fn revoke_finds_role_by_name(cluster: &Cluster) {
     let nobody = cluster.fails(&["node", "revoke", "data-9"]);
     nobody.expect(1, "not_found");
     assert!(nobody.stderr.contains("--role"), "{}", nobody.stderr);
@@ -363,13 +363,13 @@ fn who_is_revoked_is_found_by_the_name(cluster: &Cluster) {
     assert_eq!(cluster.run(&offline), "revoked: admin offline\n");
 }
 
-fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
+fn concurrent_node_starts_are_tracked(cluster: &Cluster) {
     let nodes = ["data-1", "data-2", "data-3"];
     nodes
         .iter()
         .for_each(|node| cluster.devnet("stop", node, &[]));
 
-    let net = cluster.folder().display().to_string();
+    let net = cluster.devnet_dir().display().to_string();
     let start = |node: &str| {
         let mut command = Command::new(binary());
         command
@@ -400,7 +400,7 @@ fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
 /// Suspends a put, as closing a laptop's lid would, for longer than the overall timeout of a chunk.
 #[test]
 #[ignore = "test-all"]
-fn a_put_whose_process_was_stopped_goes_on() {
+fn suspended_put_resumes() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(9, 200 << 20);
     let file = cluster.write("in", &content);

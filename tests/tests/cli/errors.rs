@@ -7,7 +7,7 @@ use wmall_tests::{Cluster, bytes, wait_until, wmall, wmall_fails};
 
 #[test]
 #[ignore = "test-all"]
-fn wrong_names_and_numbers() {
+fn invalid_arguments_are_rejected() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let file = cluster.write("in", &bytes(1, 1000));
 
@@ -113,7 +113,7 @@ fn wrong_names_and_numbers() {
 
 #[test]
 #[ignore = "test-all"]
-fn who_may_not_and_who_cannot() {
+fn unauthorized_identities_are_denied() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let file = cluster.write("in", &bytes(2, 1000));
 
@@ -150,9 +150,9 @@ fn who_may_not_and_who_cannot() {
 
 #[test]
 #[ignore = "test-all"]
-fn configurations_and_folders() {
+fn bad_configs_and_directories_are_rejected() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let node = |name: &str, file: &str| cluster.folder().join("nodes").join(name).join(file);
+    let node = |name: &str, file: &str| cluster.devnet_dir().join("nodes").join(name).join(file);
     let meta_config = node("metadata-1", "metadata-node.toml")
         .display()
         .to_string();
@@ -197,11 +197,11 @@ fn configurations_and_folders() {
         failed.stderr
     );
 
-    let none = cluster.write(
+    let misspelt = cluster.write(
         "none.toml",
         text.replace("{ name", "{ weigth = 1, name").as_bytes(),
     );
-    let failed = wmall_fails(&["--config", &none, "data-node", "run"]);
+    let failed = wmall_fails(&["--config", &misspelt, "data-node", "run"]);
     failed.expect(78, "bad_config");
     assert!(failed.stderr.contains("weigth"), "{}", failed.stderr);
 
@@ -285,7 +285,7 @@ fn configurations_and_folders() {
     let failed = wmall_fails(&["--config", &meta_config, "metadata-node", "init"]);
     assert!(failed.stderr.contains("not empty"), "{}", failed.stderr);
 
-    let net = cluster.folder().display().to_string();
+    let net = cluster.devnet_dir().display().to_string();
     wmall_fails(&["devnet", "up", "--dir", &net]).expect(1, "devnet");
     wmall_fails(&["devnet", "kill", "data-9", "--dir", &net]).expect(1, "devnet");
     wmall_fails(&["devnet", "start", "data-1", "--dir", &net]).expect(1, "devnet");
@@ -302,7 +302,7 @@ fn configurations_and_folders() {
 /// A file is modified during its put. The mixed content is not committed, and no object is created.
 #[test]
 #[ignore = "test-all"]
-fn a_file_that_changes_while_it_is_read() {
+fn put_fails_if_file_changes() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let file = cluster.write("big", &bytes(8, 400 << 20));
@@ -333,7 +333,7 @@ fn a_file_that_changes_while_it_is_read() {
 
 #[test]
 #[ignore = "test-all"]
-fn unreachable_within_the_deadline() {
+fn metadata_outage_fails_within_deadline() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let file = cluster.write("in", &bytes(3, 100_000));
     let cid = cluster.put(&file, &[]);
@@ -369,7 +369,7 @@ fn unreachable_within_the_deadline() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_member_that_is_behind_proves_no_pool_to_be_missing() {
+fn lagging_member_does_not_report_missing_pool() {
     let cluster = Cluster::up_with(&["--data", "1", "--scheme", "1x"]);
     cluster.devnet("stop", "metadata-1", &[]);
     cluster.run(&["pool", "create", "new", "--scheme", "1x"]);

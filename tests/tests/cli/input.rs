@@ -28,12 +28,12 @@ fn small_cluster() -> Cluster {
 
 #[test]
 #[ignore = "test-all"]
-fn prefixes_directories_and_units_mean_what_people_expect() {
+fn prefixes_directories_and_units_are_understood() {
     let cluster = small_cluster();
     let config = cluster.config();
-    let says = |args: &[&str]| stderr(wmall(&[&["--config", &config], args].concat()));
+    let stderr_of = |args: &[&str]| stderr(wmall(&[&["--config", &config], args].concat()));
     assert!(
-        says(&[
+        stderr_of(&[
             "bucket",
             "create",
             "b",
@@ -52,7 +52,7 @@ fn prefixes_directories_and_units_mean_what_people_expect() {
 
     for name in ["one", "two"] {
         assert!(
-            says(&["put", &cluster.write(name, name.as_bytes()), "b/main/"])
+            stderr_of(&["put", &cluster.write(name, name.as_bytes()), "b/main/"])
                 .contains(&format!("stored b/main/{name}"))
         );
     }
@@ -67,7 +67,7 @@ fn prefixes_directories_and_units_mean_what_people_expect() {
     }
     cluster.fails(&["put", "-", "b/main/"]).expect(2, "usage");
 
-    let warned = says(&["bucket", "set", "b", "--retain", "10M"]);
+    let warned = stderr_of(&["bucket", "set", "b", "--retain", "10M"]);
     assert!(
         ["10min", "10months", "locked until 20"]
             .iter()
@@ -92,7 +92,7 @@ fn prefixes_directories_and_units_mean_what_people_expect() {
 
 #[test]
 #[ignore = "test-all"]
-fn check_config_rejects_what_run_rejects_and_config_show_names_the_value() {
+fn check_config_and_config_show_report_bad_values() {
     let cluster = small_cluster();
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("stop", "metadata-1", &[]);
@@ -144,7 +144,7 @@ fn check_config_rejects_what_run_rejects_and_config_show_names_the_value() {
 
 #[test]
 #[ignore = "test-all"]
-fn the_opentelemetry_variables_are_honoured() {
+fn opentelemetry_variables_are_honoured() {
     let cluster = small_cluster();
     let collector = Collector::start();
     let put = |variables: &[(&str, &str)]| {
@@ -199,10 +199,10 @@ fn chain_cluster() -> Cluster {
 
 #[test]
 #[ignore = "test-all"]
-fn a_transaction_that_cannot_succeed_says_why_and_is_not_sent() {
+fn failing_transaction_is_explained_and_not_sent() {
     let cluster = chain_cluster();
     let operator = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -231,7 +231,7 @@ fn a_transaction_that_cannot_succeed_says_why_and_is_not_sent() {
 
     let config = fs::read_to_string(cluster.config()).unwrap();
     let chain_only = cluster
-        .folder()
+        .devnet_dir()
         .join("chain-only.toml")
         .display()
         .to_string();
@@ -301,7 +301,7 @@ fn a_transaction_that_cannot_succeed_says_why_and_is_not_sent() {
 fn council_drafts_are_checked_explained_and_independent() {
     let cluster = chain_cluster();
     let member = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -389,7 +389,7 @@ fn council_drafts_are_checked_explained_and_independent() {
     }
 
     crate::chain::assets::decide(&cluster, &["seats"]);
-    cluster.wait_answer(
+    cluster.wait_json(
         &["chain", "council", "parameters"],
         "both decisions apply",
         std::time::Duration::from_secs(60),

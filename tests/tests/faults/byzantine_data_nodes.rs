@@ -44,17 +44,17 @@ fn put_some(cluster: &Cluster, from: u64) -> Files {
 
 #[test]
 #[ignore = "test-all"]
-fn wrong_bytes_of_copies_reach_no_reader_and_lead_to_quarantine() {
-    wrong_bytes_are_found_out("5", "3x");
+fn forged_replicas_lead_to_quarantine() {
+    assert_wrong_bytes_are_detected("5", "3x");
 }
 
 #[test]
 #[ignore = "test-all"]
-fn wrong_bytes_of_shards_reach_no_reader_and_lead_to_quarantine() {
-    wrong_bytes_are_found_out("7", "rs:4+2");
+fn forged_shards_lead_to_quarantine() {
+    assert_wrong_bytes_are_detected("7", "rs:4+2");
 }
 
-fn wrong_bytes_are_found_out(data: &str, scheme: &str) {
+fn assert_wrong_bytes_are_detected(data: &str, scheme: &str) {
     let cluster = cluster(data, scheme);
     let files = put_some(&cluster, 1);
 
@@ -109,17 +109,17 @@ fn wrong_bytes_are_found_out(data: &str, scheme: &str) {
 
 #[test]
 #[ignore = "test-all"]
-fn who_withholds_copies_is_found_out() {
-    withholding_is_found_out("5", "3x");
+fn withheld_replicas_lead_to_quarantine() {
+    assert_withholding_is_detected("5", "3x");
 }
 
 #[test]
 #[ignore = "test-all"]
-fn who_withholds_shards_is_found_out() {
-    withholding_is_found_out("7", "rs:4+2");
+fn withheld_shards_lead_to_quarantine() {
+    assert_withholding_is_detected("7", "rs:4+2");
 }
 
-fn withholding_is_found_out(data: &str, scheme: &str) {
+fn assert_withholding_is_detected(data: &str, scheme: &str) {
     let cluster = cluster(data, scheme);
     let files = put_some(&cluster, 11);
 
@@ -133,7 +133,7 @@ fn withholding_is_found_out(data: &str, scheme: &str) {
 
 /// A node issues receipts without storing the pieces. Once it is honest again, the comparison with the
 /// metadata finds every missing piece, without any reads.
-fn false_promises_are_found_out(data: &str, scheme: &str) {
+fn assert_false_receipts_are_detected(data: &str, scheme: &str) {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", data, "--pgs", "16"]);
     // No challenges and no scrub, so that only the comparison can detect the missing pieces.
     cluster.reconfigure("metadata-1", |config| {
@@ -171,21 +171,21 @@ fn false_promises_are_found_out(data: &str, scheme: &str) {
 
 #[test]
 #[ignore = "test-all"]
-fn copies_that_were_promised_and_never_stored_are_missed_without_being_read() {
-    false_promises_are_found_out("3", "3x");
+fn false_replica_receipts_are_found_without_reads() {
+    assert_false_receipts_are_detected("3", "3x");
 }
 
 #[test]
 #[ignore = "test-all"]
-fn shards_that_were_promised_and_never_stored_are_missed_without_being_read() {
-    false_promises_are_found_out("6", "rs:4+2");
+fn false_shard_receipts_are_found_without_reads() {
+    assert_false_receipts_are_detected("6", "rs:4+2");
 }
 
 /// A node claims to be full of dead bytes, and requests a huge weight and a different zone. No other node is
 /// affected, and the layout change waits for an operator.
 #[test]
 #[ignore = "test-all"]
-fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
+fn false_capacity_claims_affect_no_other_node() {
     let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "1", "--data", "5"]);
     let config = cluster.node_config("data-3");
     let text = std::fs::read_to_string(&config).unwrap();
@@ -240,14 +240,14 @@ fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
 
     // Accepting the request only stages it, so the operator sees the effect first.
     let staged = cluster.json(&["layout", "accept", "data-3"]);
-    let of_liar = staged["disks"]
+    let liar_disk = staged["disks"]
         .as_array()
         .unwrap()
         .iter()
         .find(|d| d["node"] == "data-3")
         .unwrap();
     assert_eq!(
-        (&of_liar["draft_weight"], &of_liar["draft_zone"]),
+        (&liar_disk["draft_weight"], &liar_disk["draft_zone"]),
         (&1_000_000.into(), &"elsewhere".into())
     );
 

@@ -2,7 +2,7 @@
 
 #[test]
 #[ignore = "test-all"]
-fn nothing_acknowledged_is_lost_when_everything_is_killed() {
+fn acknowledged_writes_survive_random_kills() {
     let rounds = std::env::var("WMALL_ROUNDS").map_or(10, |rounds| rounds.parse().unwrap());
     let tally = wmall_tests::cycles::run(rounds, 1);
 

@@ -7,7 +7,7 @@ use wmall_tests::{Cluster, bytes, wait_until};
 
 #[test]
 #[ignore = "test-all"]
-fn any_two_of_five_data_nodes_may_go_after_ack_all() {
+fn ack_all_survives_any_two_data_node_failures() {
     let cluster = Cluster::up();
     let content = bytes(1, 20 << 20);
     let file = cluster.write("in", &content);
@@ -42,7 +42,7 @@ fn any_two_of_five_data_nodes_may_go_after_ack_all() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
+fn large_put_survives_leader_and_data_node_kills() {
     let cluster = Cluster::up();
     let path = cluster.path("big");
     let mut out = std::io::BufWriter::new(std::fs::File::create(&path).unwrap());
@@ -57,16 +57,16 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
     let leader = cluster.leader();
     let mut put = cluster.spawn(&["put", &path]);
     // Wait until the put is well under way: the node has started its second segment.
-    let taken = |node: &str| {
-        let folder = cluster
-            .folder()
+    let segment_count = |node: &str| {
+        let dir = cluster
+            .devnet_dir()
             .join("nodes")
             .join(node)
             .join("disk-1/segments");
-        std::fs::read_dir(folder).map_or(0, |d| d.count())
+        std::fs::read_dir(dir).map_or(0, |d| d.count())
     };
     wait_until("the put is under way", Duration::from_secs(60), || {
-        taken("data-2") >= 2
+        segment_count("data-2") >= 2
     });
 
     cluster.devnet("kill", "data-2", &[]);
@@ -119,7 +119,7 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
 }
 
 #[test]
-fn everything_killed_at_once_comes_up_with_all_that_was_acknowledged() {
+fn acknowledged_puts_survive_killing_all_nodes() {
     let cluster = Cluster::up();
     cluster.run(&["bucket", "create", "b"]);
 
@@ -165,7 +165,7 @@ fn everything_killed_at_once_comes_up_with_all_that_was_acknowledged() {
 /// not serve stale reads while it catches up.
 #[test]
 #[ignore = "test-all"]
-fn the_first_answer_after_a_kill_knows_all_that_was_acknowledged() {
+fn first_read_after_kill_is_not_stale() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let members = ["metadata-1", "metadata-2", "metadata-3"];
     for round in 1..=4 {
@@ -179,7 +179,7 @@ fn the_first_answer_after_a_kill_knows_all_that_was_acknowledged() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_wiped_data_node_is_filled_again_and_counted_only_then() {
+fn wiped_data_node_counts_only_after_backfill() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let content = bytes(4, 24 << 20);
     let file = cluster.write("in", &content);
@@ -200,7 +200,7 @@ fn a_wiped_data_node_is_filled_again_and_counted_only_then() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_rotten_piece_is_never_returned_and_is_healed_by_its_reader() {
+fn corrupt_piece_is_skipped_and_repaired_on_read() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(5, 200_000);
     let file = cluster.write("in", &content);
@@ -209,7 +209,7 @@ fn a_rotten_piece_is_never_returned_and_is_healed_by_its_reader() {
     // Flip a bit on two of the three disks while the nodes are running.
     for node in ["data-1", "data-2"] {
         let segment = cluster
-            .folder()
+            .devnet_dir()
             .join("nodes")
             .join(node)
             .join("disk-1/segments/0000000000.seg");

@@ -27,8 +27,8 @@ fn options() -> Options {
 /// Opens the journal and verifies every record's payload. Also returns the record numbers.
 fn open(disk: &LoopDisk) -> (Journal, BTreeSet<u64>) {
     let mut found = Vec::new();
-    let folder = Arc::new(RealDisk::open(disk.path().join("journal")).unwrap());
-    let journal = Journal::open(folder, options(), |record| {
+    let real_disk = Arc::new(RealDisk::open(disk.path().join("journal")).unwrap());
+    let journal = Journal::open(real_disk, options(), |record| {
         let number = u64::from_le_bytes(record.meta.try_into().map_err(|_| "no number")?);
         found.push((
             number,
@@ -54,7 +54,7 @@ fn open(disk: &LoopDisk) -> (Journal, BTreeSet<u64>) {
 ///
 /// Later acknowledgements are ignored. A real power cut would deliver none, but the simulated one lets some
 /// in-flight syncs succeed while losing their data.
-fn write_until_it_fails(
+fn write_until_power_cut(
     journal: &Journal,
     first: u64,
     disk: &LoopDisk,
@@ -69,7 +69,7 @@ fn write_until_it_fails(
     while journal.fenced().is_none() {
         if !cut && Instant::now() >= cut_at {
             powered.store(false, Ordering::SeqCst);
-            disk.cut();
+            disk.cut_power();
             cut = true;
         }
 
@@ -117,7 +117,7 @@ fn write_until_it_fails(
 
 #[test]
 #[ignore = "test-all: needs root"]
-fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
+fn acknowledged_records_survive_power_cuts() {
     if !is_root() {
         return;
     }
@@ -135,14 +135,17 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
         // Start above every record number used so far.
         first = before.last().map_or(first, |n| n + 1).max(first) + 1_000;
         let written =
-            write_until_it_fails(&journal, first, &disk, Duration::from_millis(cut * 13 % 70));
-        let kept: BTreeSet<u64> = journal.segments().into_iter().collect();
+            write_until_power_cut(&journal, first, &disk, Duration::from_millis(cut * 13 % 70));
+        let segments_before: BTreeSet<u64> = journal.segments().into_iter().collect();
         drop(journal);
 
         disk.restore();
         let (journal, after) = open(&disk);
-        let there: BTreeSet<u64> = journal.segments().into_iter().collect();
-        assert!(kept.is_subset(&there), "cut {cut}: segments are missing");
+        let segments_after: BTreeSet<u64> = journal.segments().into_iter().collect();
+        assert!(
+            segments_before.is_subset(&segments_after),
+            "cut {cut}: segments are missing"
+        );
 
         // Records in retired segments are gone on purpose, so check only this round's newest records.
         let newest = written.iter().rev().take(20);
@@ -162,7 +165,7 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
 /// acknowledged survives, in the metadata and on the data nodes.
 #[test]
 #[ignore = "test-all: needs root"]
-fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
+fn acknowledged_puts_survive_power_cuts() {
     if !is_root() {
         return;
     }
@@ -174,12 +177,12 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
         .for_each(|node| cluster.devnet("stop", node, &[]));
 
     let disk = LoopDisk::new(1800);
-    let there = cluster.folder().join("nodes");
-    let here = disk.path().join("nodes");
+    let nodes_dir = cluster.devnet_dir().join("nodes");
+    let on_loop_disk = disk.path().join("nodes");
     assert!(
         std::process::Command::new("cp")
             .arg("-a")
-            .args([&there, &here])
+            .args([&nodes_dir, &on_loop_disk])
             .status()
             .unwrap()
             .success()
@@ -187,13 +190,13 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
     assert!(
         std::process::Command::new("sync")
             .arg("-f")
-            .arg(&here)
+            .arg(&on_loop_disk)
             .status()
             .unwrap()
             .success()
     );
-    std::fs::remove_dir_all(&there).unwrap();
-    std::os::unix::fs::symlink(&here, &there).unwrap();
+    std::fs::remove_dir_all(&nodes_dir).unwrap();
+    std::os::unix::fs::symlink(&on_loop_disk, &nodes_dir).unwrap();
 
     // A clean stop records the new directories in the databases.
     for verb in ["start", "stop", "start"] {
@@ -248,7 +251,7 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
             .iter_mut()
             .map(|(_, _, child)| child.try_wait().unwrap().is_some_and(|s| s.success()))
             .collect();
-        disk.cut();
+        disk.cut_power();
         nodes
             .iter()
             .for_each(|node| cluster.devnet("kill", node, &[]));
@@ -263,14 +266,17 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
         }
 
         disk.restore();
-        assert_eq!(wmall_tests::reboot::mark_rebooted(&here), nodes.len());
+        assert_eq!(
+            wmall_tests::reboot::mark_rebooted(&on_loop_disk),
+            nodes.len()
+        );
         nodes
             .iter()
             .for_each(|node| cluster.devnet("start", node, &[]));
         assert!(
             ["metadata-1/data/view.broken", "data-1/disk-1/index.broken"]
                 .iter()
-                .all(|path| !here.join(path).exists())
+                .all(|path| !on_loop_disk.join(path).exists())
         );
 
         // Add one put that is not interrupted.
@@ -307,7 +313,7 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
 /// marked failed, its data stays readable, and deleting frees space.
 #[test]
 #[ignore = "test-all: needs root"]
-fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
+fn full_disk_stays_readable_and_recovers_on_delete() {
     if !is_root() {
         return;
     }
@@ -375,13 +381,13 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
 /// cluster keep working. Its pieces count again once it has space and has been rescanned.
 #[test]
 #[ignore = "test-all: needs root"]
-fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
+fn fsync_error_fences_one_disk_until_restart() {
     if !is_root() {
         return;
     }
 
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--disk-bytes", "512M"]);
-    let disk = LoopDisk::on_thin_ice(600, 140);
+    let disk = LoopDisk::thin_provisioned(600, 140);
     cluster.add_disk("data-1", "disk-2", &disk.path().join("disk-2"), 256 << 20);
     cluster.run(&["pool", "create", "two", "--scheme", "3x", "--pgs", "64"]);
 
@@ -433,7 +439,7 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
     }
 
     cluster.devnet("kill", "data-1", &[]);
-    disk.thicken(700);
+    disk.resize_backing(700);
     disk.restore();
     cluster.devnet("start", "data-1", &[]);
     cluster.wait_status("it counts again", Duration::from_secs(90), |s| {
@@ -452,7 +458,7 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
 /// and restarts still work. Once space is freed, all operations work again.
 #[test]
 #[ignore = "test-all: needs root"]
-fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
+fn full_metadata_volume_allows_delete_and_restart() {
     if !is_root() {
         return;
     }
@@ -497,13 +503,13 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     let _ = filling.write_all(&vec![7; free() as usize + 1]);
     drop(filling);
 
-    let names = |code: &str| {
+    let has_finding = |code: &str| {
         let findings = cluster.json_any(&["health"]);
         findings
             .as_array()
             .is_some_and(|all| all.iter().any(|finding| finding["code"] == code))
     };
-    wait_until("health names it", LONG, || names("METADATA_FULL"));
+    wait_until("health names it", LONG, || has_finding("METADATA_FULL"));
     cluster
         .fails(&["put", &file, "b/refused"])
         .expect(1, "cluster_full");
@@ -519,7 +525,7 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
 
     std::fs::remove_file(&filler).unwrap();
     wait_until("there is room again", LONG, || {
-        !names("METADATA_FULL") && !names("METADATA_VOLUME_LOW")
+        !has_finding("METADATA_FULL") && !has_finding("METADATA_VOLUME_LOW")
     });
     put("b/fifth");
     assert_eq!(cluster.json(&["ls", "b"]).as_array().unwrap().len(), 4);
@@ -528,7 +534,7 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
 
 #[test]
 #[ignore = "test-all: needs root"]
-fn a_data_node_runs_on_a_file_system_without_fallocate() {
+fn data_node_runs_without_fallocate() {
     if !is_root() {
         return;
     }

@@ -13,7 +13,7 @@ use wmall_client::{Client, ClientConfig};
 use wmall_proto::BucketName;
 use wmall_proto::pool::BucketChange;
 use wmall_tests::status::{all_stable, chunks, disk, node};
-use wmall_tests::{Cluster, Failed, Files, binary, bytes, wait_until, wmall, wmall_fails};
+use wmall_tests::{Cluster, FailedCommand, Files, binary, bytes, wait_until, wmall, wmall_fails};
 
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const DATA: [&str; 3] = ["data-1", "data-2", "data-3"];
@@ -22,12 +22,12 @@ const LONG: Duration = Duration::from_secs(60);
 const LOG_TAIL: u64 = 2_000;
 
 /// A node process that the test starts itself. Killed on drop.
-struct Node {
+struct NodeProcess {
     child: Child,
     log: PathBuf,
 }
 
-impl Node {
+impl NodeProcess {
     /// Runs a node from this configuration, with its output in the file named `log`.
     fn run(cluster: &Cluster, config: &str, log: &str) -> Self {
         let role = if config.ends_with("metadata-node.toml") {
@@ -49,25 +49,25 @@ impl Node {
         }
     }
 
-    fn said(&self) -> String {
+    fn read_log(&self) -> String {
         fs::read_to_string(&self.log).unwrap()
     }
 
     /// Waits for the node to exit, and returns its exit code and output.
-    fn ends(mut self) -> Failed {
+    fn wait_for_exit(mut self) -> FailedCommand {
         wait_until("the node ends by itself", LONG, || {
             self.child.try_wait().unwrap().is_some()
         });
         let exit = self.child.wait().unwrap().code().unwrap_or(-1);
-        Failed {
+        FailedCommand {
             exit,
             stdout: String::new(),
-            stderr: self.said(),
+            stderr: self.read_log(),
         }
     }
 }
 
-impl Drop for Node {
+impl Drop for NodeProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -78,18 +78,18 @@ fn config_of(cluster: &Cluster, node: &str) -> String {
     cluster.node_config(node).display().to_string()
 }
 
-fn data_of(cluster: &Cluster, member: &str) -> PathBuf {
-    cluster.folder().join("nodes").join(member).join("data")
+fn data_directory(cluster: &Cluster, member: &str) -> PathBuf {
+    cluster.devnet_dir().join("nodes").join(member).join("data")
 }
 
 /// Returns the two other members.
-fn others_than(member: &str) -> [&'static str; 2] {
+fn other_members(member: &str) -> [&'static str; 2] {
     let others: Vec<&str> = MEMBERS.into_iter().filter(|m| *m != member).collect();
     others.try_into().unwrap()
 }
 
 /// Copies a directory recursively.
-fn copy(from: &Path, to: &Path) {
+fn copy_directory(from: &Path, to: &Path) {
     assert!(
         Command::new("cp")
             .arg("-a")
@@ -101,25 +101,25 @@ fn copy(from: &Path, to: &Path) {
 }
 
 /// Replaces a directory with a copy of `older`.
-fn put_back(older: &Path, folder: &Path) {
-    fs::remove_dir_all(folder).unwrap();
-    copy(older, folder);
+fn roll_back_directory(older: &Path, directory: &Path) {
+    fs::remove_dir_all(directory).unwrap();
+    copy_directory(older, directory);
 }
 
-fn empty(folder: &Path) {
-    fs::remove_dir_all(folder).unwrap();
-    fs::create_dir(folder).unwrap();
+fn clear_directory(directory: &Path) {
+    fs::remove_dir_all(directory).unwrap();
+    fs::create_dir(directory).unwrap();
 }
 
 /// Returns every file below a directory, with a hash of its content.
-fn all_of(folder: &Path) -> BTreeMap<PathBuf, blake3::Hash> {
+fn file_hashes(directory: &Path) -> BTreeMap<PathBuf, blake3::Hash> {
     let mut files = BTreeMap::new();
-    let mut folders = vec![folder.to_path_buf()];
-    while let Some(next) = folders.pop() {
+    let mut pending = vec![directory.to_path_buf()];
+    while let Some(next) = pending.pop() {
         for entry in fs::read_dir(next).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                folders.push(path);
+                pending.push(path);
             } else {
                 let hash = blake3::hash(&fs::read(&path).unwrap());
                 files.insert(path, hash);
@@ -130,7 +130,7 @@ fn all_of(folder: &Path) -> BTreeMap<PathBuf, blake3::Hash> {
 }
 
 /// Waits until `member` has replicated every committed entry.
-fn wait_for_all_at(cluster: &Cluster, member: &str) {
+fn wait_until_caught_up(cluster: &Cluster, member: &str) {
     let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
     cluster.wait_status("the member has all there is", LONG, |s| {
         let members = s["members"].as_array().unwrap();
@@ -141,7 +141,13 @@ fn wait_for_all_at(cluster: &Cluster, member: &str) {
 }
 
 fn log_of(cluster: &Cluster, node: &str) -> String {
-    fs::read_to_string(cluster.folder().join("logs").join(format!("{node}.log"))).unwrap()
+    fs::read_to_string(
+        cluster
+            .devnet_dir()
+            .join("logs")
+            .join(format!("{node}.log")),
+    )
+    .unwrap()
 }
 
 fn assert_no_panic(cluster: &Cluster, nodes: &[&str]) {
@@ -155,26 +161,26 @@ fn assert_no_panic(cluster: &Cluster, nodes: &[&str]) {
 /// which never saw the put, it would form a majority that has lost the put.
 #[test]
 #[ignore = "test-all"]
-fn a_member_whose_folder_was_made_anew_takes_no_part() {
+fn member_with_recreated_directory_cannot_vote() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
-    let knows = cluster.leader();
-    let [forgets, absent] = others_than(&knows);
+    let leader = cluster.leader();
+    let [wiped, absent] = other_members(&leader);
 
     cluster.devnet("stop", absent, &[]);
     let content = bytes(1, 300_000);
     let file = cluster.write("in", &content);
     cluster.put(&file, &["b/kept", "--ack", "all"]);
 
-    cluster.devnet("kill", forgets, &[]);
-    let config = config_of(&cluster, forgets);
-    let data = data_of(&cluster, forgets);
-    empty(&data);
+    cluster.devnet("kill", wiped, &[]);
+    let config = config_of(&cluster, wiped);
+    let data = data_directory(&cluster, wiped);
+    clear_directory(&data);
     let init = ["--config", &config, "metadata-node", "init"];
     let refused = wmall_fails(&init);
     refused.expect(5, "unsafe");
     for part in [
-        knows.as_str(),
+        leader.as_str(),
         "is already running in a cluster",
         "wmall meta member rm",
     ] {
@@ -184,11 +190,11 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
             refused.stderr
         );
     }
-    assert_eq!(all_of(&data), BTreeMap::new());
+    assert_eq!(file_hashes(&data), BTreeMap::new());
 
     // With no member running, `init` cannot detect the lost state and succeeds. The loss is
     // detected once another member starts.
-    cluster.devnet("kill", &knows, &[]);
+    cluster.devnet("kill", &leader, &[]);
     let made = wmall(&init);
     assert!(
         made.status.success(),
@@ -196,9 +202,9 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
         String::from_utf8_lossy(&made.stderr)
     );
 
-    let forgetful = Node::run(&cluster, &config, "forgetful.log");
+    let wiped_process = NodeProcess::run(&cluster, &config, "forgetful.log");
     cluster.devnet("start", absent, &[]);
-    let ended = forgetful.ends();
+    let ended = wiped_process.wait_for_exit();
     assert!(
         ended
             .expect(5, "unsafe")
@@ -220,40 +226,41 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
         alone.stderr
     );
 
-    cluster.devnet("start", &knows, &[]);
+    cluster.devnet("start", &leader, &[]);
     cluster.assert_content("b/kept", &content);
-    Node::run(&cluster, &config, "again.log")
-        .ends()
+    NodeProcess::run(&cluster, &config, "again.log")
+        .wait_for_exit()
         .expect(5, "unsafe");
 
     // With a new ID, the wiped member rejoins and forms a quorum with the member that was absent.
-    cluster.devnet("start", forgets, &["--wipe"]);
-    cluster.devnet("kill", &knows, &[]);
+    cluster.devnet("start", wiped, &["--wipe"]);
+    cluster.devnet("kill", &leader, &[]);
     cluster.assert_content("b/kept", &content);
     cluster.run(&["bucket", "create", "c"]);
 }
 
 #[test]
 #[ignore = "test-all"]
-fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
+fn rolled_back_member_stops_and_others_continue() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let leader = cluster.leader();
-    let [member, other] = others_than(&leader);
-    let data = data_of(&cluster, member);
+    let [member, other] = other_members(&leader);
+    let data = data_directory(&cluster, member);
     let older = PathBuf::from(cluster.path("older"));
 
-    wait_for_all_at(&cluster, member);
+    wait_until_caught_up(&cluster, member);
     cluster.devnet("stop", member, &[]);
-    copy(&data, &older);
+    copy_directory(&data, &older);
     cluster.devnet("start", member, &[]);
 
     let mut files = cluster.put_files(1..3, 300_000, &[]);
-    wait_for_all_at(&cluster, member);
+    wait_until_caught_up(&cluster, member);
     cluster.devnet("stop", member, &[]);
-    put_back(&older, &data);
+    roll_back_directory(&older, &data);
 
-    let ended = Node::run(&cluster, &config_of(&cluster, member), "older.log").ends();
+    let ended =
+        NodeProcess::run(&cluster, &config_of(&cluster, member), "older.log").wait_for_exit();
     ended.expect(5, "unsafe");
     for part in [
         "the local Raft log ends at entry",
@@ -280,21 +287,21 @@ fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
+fn restore_is_rejected_while_other_members_run() {
     let cluster = Cluster::up_with(&["--data", "1"]);
     let snapshot = cluster.path("meta.snap");
     cluster.run(&["meta", "snapshot", "save", &snapshot]);
 
     let leader = cluster.leader();
-    let [member, _] = others_than(&leader);
+    let [member, _] = other_members(&leader);
     cluster.devnet("stop", member, &[]);
     let config = config_of(&cluster, member);
-    let data = data_of(&cluster, member);
+    let data = data_directory(&cluster, member);
     let restore = [
         "--config", &config, "meta", "snapshot", "restore", &snapshot,
     ];
 
-    let before = all_of(&data);
+    let before = file_hashes(&data);
     let refused = wmall_fails(&restore);
     assert!(
         refused
@@ -304,24 +311,24 @@ fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
         "{}",
         refused.stderr
     );
-    assert_eq!(all_of(&data), before);
+    assert_eq!(file_hashes(&data), before);
 
     // The restore is also rejected if the data directory is empty.
     let aside = data.with_extension("aside");
     fs::rename(&data, &aside).unwrap();
     fs::create_dir(&data).unwrap();
     wmall_fails(&restore).expect(5, "unsafe");
-    assert_eq!(all_of(&data), BTreeMap::new());
+    assert_eq!(file_hashes(&data), BTreeMap::new());
 
     fs::remove_dir(&data).unwrap();
     fs::rename(&aside, &data).unwrap();
     cluster.devnet("start", member, &[]);
     cluster.run(&["meta", "snapshot", "save", &snapshot]);
-    wait_for_all_at(&cluster, member);
+    wait_until_caught_up(&cluster, member);
 }
 
 /// Commits `entries` Raft log entries, one at a time.
-fn agree_on(cluster: &Cluster, entries: u64) {
+fn commit_entries(cluster: &Cluster, entries: u64) {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -344,7 +351,7 @@ fn agree_on(cluster: &Cluster, entries: u64) {
 
 /// Returns the log index of a member's newest snapshot, taken from its file name.
 fn newest_snapshot(cluster: &Cluster, member: &str) -> u64 {
-    let files = fs::read_dir(data_of(cluster, member).join("snapshots")).unwrap();
+    let files = fs::read_dir(data_directory(cluster, member).join("snapshots")).unwrap();
     let indices = files.filter_map(|file| {
         let path = file.unwrap().path();
         path.file_stem()?.to_str()?.parse().ok()
@@ -354,13 +361,13 @@ fn newest_snapshot(cluster: &Cluster, member: &str) -> u64 {
 
 #[test]
 #[ignore = "test-all"]
-fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
+fn new_member_catches_up_despite_damaged_snapshots() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let files = cluster.put_files(1..3, 300_000, &[]);
 
     let members = ["metadata-1", "metadata-2"];
-    agree_on(&cluster, 2400);
+    commit_entries(&cluster, 2400);
     for member in members {
         cluster.reconfigure(member, |config| {
             drop(config.insert("snapshot_entries".into(), 1000.into()))
@@ -369,7 +376,7 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
             newest_snapshot(&cluster, member) > LOG_TAIL
         });
 
-        let path = data_of(&cluster, member).join(format!(
+        let path = data_directory(&cluster, member).join(format!(
             "snapshots/{:020}.snap",
             newest_snapshot(&cluster, member)
         ));
@@ -381,14 +388,14 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
     wmall_tests::wait_until("the leader sends a snapshot", LONG, || {
         cluster.devnet("kill", "metadata-3", &[]);
         cluster.devnet("start", "metadata-3", &["--wipe"]);
-        wait_for_all_at(&cluster, "metadata-3");
+        wait_until_caught_up(&cluster, "metadata-3");
         newest_snapshot(&cluster, "metadata-3") > LOG_TAIL
     });
-    assert!(
-        members
-            .iter()
-            .any(|member| data_of(&cluster, member).join("snapshots/damaged").exists())
-    );
+    assert!(members.iter().any(|member| {
+        data_directory(&cluster, member)
+            .join("snapshots/damaged")
+            .exists()
+    }));
 
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.assert_deep(&files);
@@ -398,34 +405,34 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
 /// completely from the leader's snapshot.
 #[test]
 #[ignore = "test-all"]
-fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again() {
+fn member_recovers_from_lost_snapshots_and_database() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let mut files = cluster.put_files(1..3, 300_000, &[]);
 
-    let [member, _] = others_than(&cluster.leader());
+    let [member, _] = other_members(&cluster.leader());
     cluster.reconfigure(member, |config| {
         config.insert("snapshot_entries".into(), 100.into());
     });
-    agree_on(&cluster, LOG_TAIL + 200);
+    commit_entries(&cluster, LOG_TAIL + 200);
     let deadline = Instant::now() + LONG;
     while newest_snapshot(&cluster, member) < LOG_TAIL + 200 {
         assert!(Instant::now() < deadline, "no snapshot reaches that far");
-        agree_on(&cluster, 200);
+        commit_entries(&cluster, 200);
     }
 
     // The log is purged no later than the next snapshot is started.
     let reached = newest_snapshot(&cluster, member);
     wmall_tests::wait_until("another snapshot", LONG, || {
-        agree_on(&cluster, 200);
+        commit_entries(&cluster, 200);
         newest_snapshot(&cluster, member) > reached
     });
 
     files.extend(cluster.put_files(3..4, 300_000, &[]));
-    wait_for_all_at(&cluster, member);
+    wait_until_caught_up(&cluster, member);
     cluster.devnet("kill", member, &[]);
-    let data = data_of(&cluster, member);
-    empty(&data.join("snapshots"));
+    let data = data_directory(&cluster, member);
+    clear_directory(&data.join("snapshots"));
     fs::remove_dir_all(data.join("view")).unwrap();
 
     cluster.devnet("start", member, &[]);
@@ -439,7 +446,7 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
 
     // The recovered member votes, forming a majority with one other member. It must then become the
     // leader, since the only other running member lacks the latest entries.
-    let [behind, other] = others_than(member);
+    let [behind, other] = other_members(member);
     cluster.devnet("kill", behind, &[]);
     files.extend(cluster.put_files(4..5, 300_000, &[]));
     cluster.devnet("kill", other, &[]);
@@ -460,7 +467,7 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
 }
 
 /// Returns a disk's start counter: the number of times that it has been opened.
-fn starts_of(disk: &Path) -> u64 {
+fn start_count(disk: &Path) -> u64 {
     fs::read_to_string(disk.join("starts"))
         .unwrap()
         .trim()
@@ -469,7 +476,7 @@ fn starts_of(disk: &Path) -> u64 {
 }
 
 /// Counts the `disk_copied` events, which report a disk that came back as a stale copy.
-fn copies(cluster: &Cluster) -> usize {
+fn count_disk_copied_events(cluster: &Cluster) -> usize {
     let events = cluster.json(&["events", "--limit", "10000"]);
     let kinds = events
         .as_array()
@@ -481,7 +488,7 @@ fn copies(cluster: &Cluster) -> usize {
 
 /// Returns the number of chunks with exactly one usable piece (in danger) and with none (unavailable), for
 /// use while the other two nodes are down.
-fn one_and_none(status: &Value) -> [u64; 2] {
+fn endangered_and_unavailable(status: &Value) -> [u64; 2] {
     [
         chunks(status, &["danger"]),
         chunks(status, &["unavailable"]),
@@ -489,16 +496,16 @@ fn one_and_none(status: &Value) -> [u64; 2] {
 }
 
 /// The disk of data-1, and an older copy of it.
-struct PutBackDisk<'a> {
+struct DiskRollback<'a> {
     cluster: &'a Cluster,
-    folder: PathBuf,
+    directory: PathBuf,
     older: PathBuf,
     files: Files,
 }
 
-impl PutBackDisk<'_> {
+impl DiskRollback<'_> {
     /// Waits until every chunk is stable, and returns the number of chunks.
-    fn stable(&self) -> u64 {
+    fn wait_until_stable(&self) -> u64 {
         self.cluster
             .wait_status("everything is stable", LONG, all_stable);
         chunks(&self.cluster.json(&["status"]), &["stable"])
@@ -507,49 +514,49 @@ impl PutBackDisk<'_> {
     /// Copies the disk, stores more files, then rolls the disk back to the copy. The pieces that the copy
     /// holds count after a rescan, and the others once they are rebuilt. `meanwhile` runs before the cluster
     /// sees the rolled-back disk.
-    fn happens(&mut self, seeds: std::ops::Range<u64>, meanwhile: impl FnOnce(&Self)) {
+    fn roll_back_and_verify(&mut self, seeds: std::ops::Range<u64>, meanwhile: impl FnOnce(&Self)) {
         let cluster = self.cluster;
-        let had = self.stable();
-        let copied = copies(cluster);
+        let had = self.wait_until_stable();
+        let copied = count_disk_copied_events(cluster);
 
         cluster.devnet("stop", "data-1", &[]);
         let _ = fs::remove_dir_all(&self.older);
-        copy(&self.folder, &self.older);
+        copy_directory(&self.directory, &self.older);
         cluster.devnet("start", "data-1", &[]);
 
         self.files
             .extend(cluster.put_files(seeds, 2 << 20, &["--chunk-size", "256K"]));
-        let all = self.stable();
-        let starts = starts_of(&self.folder);
+        let all = self.wait_until_stable();
+        let starts = start_count(&self.directory);
         // The same heartbeat also tells the leader where the disk's journal ends.
         cluster.wait_status("all of that is heard of", LONG, |s| {
             disk(s, "data-1", "disk-1")["pieces"] == all
         });
         assert!(
-            all > had && starts > starts_of(&self.older),
+            all > had && starts > start_count(&self.older),
             "{had} of {all} chunks, {starts} starts"
         );
 
         // Stop the other two as well, so that nothing is repaired before the test has checked.
         DATA.iter().for_each(|n| cluster.devnet("stop", n, &[]));
-        put_back(&self.older, &self.folder);
+        roll_back_directory(&self.older, &self.directory);
         meanwhile(self);
         cluster.devnet("start", "data-1", &[]);
 
         wait_until("the copy is told apart", LONG, || {
-            copies(cluster) == copied + 1
+            count_disk_copied_events(cluster) == copied + 1
         });
         cluster.wait_status("what it really holds counts, and nothing else", LONG, |s| {
             assert_eq!(chunks(s, &["lost"]), 0, "{s}");
-            node(s, "data-1")["state"] == "up" && one_and_none(s) == [had, all - had]
+            node(s, "data-1")["state"] == "up" && endangered_and_unavailable(s) == [had, all - had]
         });
 
         DATA[1..]
             .iter()
             .for_each(|n| cluster.devnet("start", n, &[]));
-        assert_eq!(self.stable(), all);
+        assert_eq!(self.wait_until_stable(), all);
         cluster.assert_deep(&self.files);
-        let goes_on = starts_of(&self.folder);
+        let goes_on = start_count(&self.directory);
         assert!(
             goes_on > starts,
             "{goes_on} is not above {starts}, which the disk had before"
@@ -559,33 +566,35 @@ impl PutBackDisk<'_> {
 
 #[test]
 #[ignore = "test-all"]
-fn a_disk_that_was_put_back_to_an_older_copy_counts_once_all_is_back() {
+fn rolled_back_disk_is_rescanned_and_repaired() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);
-    let folder = cluster.disk("data-1");
+    let directory = cluster.disk("data-1");
     let older = PathBuf::from(cluster.path("older"));
-    let mut disk = PutBackDisk {
+    let mut disk = DiskRollback {
         cluster: &cluster,
-        folder,
+        directory,
         older,
         files,
     };
-    disk.happens(3..6, |_| {});
+    disk.roll_back_and_verify(3..6, |_| {});
 
     // The disk is accepted from now on, and its next start is an ordinary one.
-    let starts = starts_of(&disk.folder);
+    let starts = start_count(&disk.directory);
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
     disk.files.extend(cluster.put_files(6..7, 300_000, &[]));
-    assert!(starts_of(&disk.folder) > starts && copies(&cluster) == 1);
+    assert!(start_count(&disk.directory) > starts && count_disk_copied_events(&cluster) == 1);
 
     // Open the copy once while cut off from the cluster, so that its start counter alone does not expose it.
-    disk.happens(7..9, |disk| {
-        let starts = starts_of(&disk.folder);
-        let nowhere = config_without_metadata(&cluster, "data-1");
-        let unheard = Node::run(&cluster, &nowhere, "unheard.log");
-        wait_until("it is opened", LONG, || starts_of(&disk.folder) > starts);
-        drop(unheard);
+    disk.roll_back_and_verify(7..9, |disk| {
+        let starts = start_count(&disk.directory);
+        let isolated_config = config_without_metadata(&cluster, "data-1");
+        let isolated_node = NodeProcess::run(&cluster, &isolated_config, "unheard.log");
+        wait_until("it is opened", LONG, || {
+            start_count(&disk.directory) > starts
+        });
+        drop(isolated_node);
     });
 }
 
@@ -609,8 +618,8 @@ fn config_without_metadata(cluster: &Cluster, node: &str) -> String {
 }
 
 /// Changes the listen address in a copied data node directory. Returns the path of its configuration.
-fn relocate(folder: &Path, listen: &str) -> String {
-    let path = folder.join("data-node.toml");
+fn set_listen_address(directory: &Path, listen: &str) -> String {
+    let path = directory.join("data-node.toml");
     let mut config: toml::Table = fs::read_to_string(&path).unwrap().parse().unwrap();
     config.insert("listen".into(), listen.into());
     config.remove("ops");
@@ -619,7 +628,7 @@ fn relocate(folder: &Path, listen: &str) -> String {
 }
 
 /// Returns the text of the `NODE_CLONED` finding, if there is one.
-fn cloned(cluster: &Cluster) -> Option<String> {
+fn cloned_node_finding(cluster: &Cluster) -> Option<String> {
     let findings = cluster.json_any(&["health"]);
     let finding = findings
         .as_array()?
@@ -630,32 +639,37 @@ fn cloned(cluster: &Cluster) -> Option<String> {
 
 /// Waits until `node` is rejected because another process runs at `at`, and `wmall health` names both
 /// addresses.
-fn wait_until_refused(cluster: &Cluster, node: &Node, at: &str, elsewhere: &str) {
+fn wait_until_refused(cluster: &Cluster, node: &NodeProcess, at: &str, elsewhere: &str) {
     wait_until("health names both", LONG, || {
-        cloned(cluster).is_some_and(|what| what.contains(at) && what.contains(elsewhere))
+        cloned_node_finding(cluster)
+            .is_some_and(|what| what.contains(at) && what.contains(elsewhere))
     });
-    let told = format!("data-1 is already running at {at}");
-    wait_until("it is told so", LONG, || node.said().contains(&told));
+    let message = format!("data-1 is already running at {at}");
+    wait_until("it is told so", LONG, || node.read_log().contains(&message));
 }
 
 /// Two processes have the same name, identity and disks. One remains the node, and the other is rejected.
 #[test]
 #[ignore = "test-all"]
-fn a_second_process_of_a_data_node_is_refused_and_named() {
+fn cloned_data_node_is_rejected_and_reported() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let mut files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);
-    let home = cluster.folder().join("nodes/data-1");
+    let home = cluster.devnet_dir().join("nodes/data-1");
     let at = cluster.address("data-1");
     let [original, clone] = ["original", "clone"].map(|name| PathBuf::from(cluster.path(name)));
 
     cluster.devnet("stop", "data-1", &[]);
-    copy(&home, &original);
-    copy(&home, &clone);
+    copy_directory(&home, &original);
+    copy_directory(&home, &clone);
     cluster.devnet("start", "data-1", &[]);
     files.extend(cluster.put_files(3..4, 2 << 20, &["--chunk-size", "256K"]));
 
     let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
-    let second = Node::run(&cluster, &relocate(&clone, &elsewhere), "clone.log");
+    let second = NodeProcess::run(
+        &cluster,
+        &set_listen_address(&clone, &elsewhere),
+        "clone.log",
+    );
     wait_until_refused(&cluster, &second, &at, &elsewhere);
 
     // A restarted leader has seen neither process, and the clone has kept retrying.
@@ -666,20 +680,26 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     cluster.wait_status("the first one goes on", LONG, |s| {
         all_stable(s) && node(s, "data-1")["address"] == at.as_str()
     });
-    assert_eq!(copies(&cluster), 0);
+    assert_eq!(count_disk_copied_events(&cluster), 0);
     drop(second);
 
     // A clone that takes over the original's address becomes the node, and its missing pieces are
     // backfilled.
     cluster.devnet("stop", "data-1", &[]);
-    put_back(&original, &clone);
-    let second = Node::run(&cluster, &relocate(&clone, &at), "takes-over.log");
-    wait_until("it is told apart", LONG, || copies(&cluster) == 1);
+    roll_back_directory(&original, &clone);
+    let second = NodeProcess::run(&cluster, &set_listen_address(&clone, &at), "takes-over.log");
+    wait_until("it is told apart", LONG, || {
+        count_disk_copied_events(&cluster) == 1
+    });
     cluster.wait_status("everything is stable", LONG, all_stable);
     cluster.assert_deep(&files);
 
     let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
-    let first = Node::run(&cluster, &relocate(&home, &elsewhere), "first.log");
+    let first = NodeProcess::run(
+        &cluster,
+        &set_listen_address(&home, &elsewhere),
+        "first.log",
+    );
     wait_until_refused(&cluster, &first, &at, &elsewhere);
     drop(first);
 
@@ -687,7 +707,7 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.devnet("start", "metadata-1", &[]);
     wait_until("it is still named", LONG, || {
-        cloned(&cluster).is_some_and(|what| what.contains(&elsewhere))
+        cloned_node_finding(&cluster).is_some_and(|what| what.contains(&elsewhere))
     });
 
     cluster.run(&["health", "mute", "NODE_CLONED"]);

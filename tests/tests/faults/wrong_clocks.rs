@@ -12,20 +12,20 @@ use wmall_client::{Client, ClientConfig};
 use wmall_proto::health::health;
 use wmall_proto::status::ClusterStatus;
 use wmall_runtime::clock::now_ms;
-use wmall_tests::faketime::{Clocks, RIGHT, is_there, wmall_at};
+use wmall_tests::faketime::{Clocks, NO_OFFSET, is_installed, wmall_at};
 use wmall_tests::status::{all_stable, pieces};
 use wmall_tests::{Cluster, binary, bytes, wait_until, wmall, wmall_fails};
 
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const DATA_NODES: [&str; 3] = ["data-1", "data-2", "data-3"];
 /// How long a clock stays wrong: several garbage collection rounds and heartbeats.
-const HELD: Duration = Duration::from_secs(3);
+const SKEW_DURATION: Duration = Duration::from_secs(3);
 /// How far the cluster's clock may be ahead of real time, allowing for skew among members and for slow tests.
 const SLACK_MS: u64 = 2_000;
 const SOON: Duration = Duration::from_secs(30);
 
-/// Starts a cluster with grace periods of seconds, so that a wrong clock would cause damage within [`HELD`].
-fn quick() -> Cluster {
+/// Starts a cluster with grace periods of seconds, so that a wrong clock would cause damage within [`SKEW_DURATION`].
+fn cluster_with_short_grace() -> Cluster {
     let options = [
         "--data",
         "3",
@@ -40,31 +40,31 @@ fn quick() -> Cluster {
 }
 
 /// Returns the texts of the `CLOCK_SKEW` findings, or `None` if no member responds.
-fn skew(cluster: &Cluster) -> Option<Vec<String>> {
+fn skew_findings(cluster: &Cluster) -> Option<Vec<String>> {
     let findings = cluster.json_any(&["health"]);
-    let of_clocks = findings
+    let skewed = findings
         .as_array()?
         .iter()
         .filter(|f| f["code"] == "CLOCK_SKEW");
     Some(
-        of_clocks
+        skewed
             .map(|f| f["what"].as_str().unwrap().to_string())
             .collect(),
     )
 }
 
 /// Waits until `wmall health` reports this node's clock as ahead (+) or behind (-).
-fn wait_named(cluster: &Cluster, node: &str, sign: char) {
+fn wait_for_skew_report(cluster: &Cluster, node: &str, sign: char) {
     let named = format!("{node} by {sign}");
     wait_until(&format!("health says {named}"), SOON, || {
-        skew(cluster).is_some_and(|whats| whats.iter().any(|what| what.contains(&named)))
+        skew_findings(cluster).is_some_and(|whats| whats.iter().any(|what| what.contains(&named)))
     });
 }
 
 /// Waits until `wmall health` reports no clock skew.
-fn wait_agreed(cluster: &Cluster) {
+fn wait_until_clocks_agree(cluster: &Cluster) {
     wait_until("all clocks agree", SOON, || {
-        skew(cluster).is_some_and(|whats| whats.is_empty())
+        skew_findings(cluster).is_some_and(|whats| whats.is_empty())
     });
 }
 
@@ -82,7 +82,7 @@ fn wait_for_members(cluster: &Cluster, bucket: &str) {
 }
 
 /// Waits until every data node is sending heartbeats and every chunk is fully redundant.
-fn wait_whole(cluster: &Cluster) {
+fn wait_until_healthy(cluster: &Cluster) {
     cluster.wait_status("all nodes are up, and nothing is missing", SOON, |s| {
         let nodes = s["nodes"].as_array().unwrap();
         nodes
@@ -98,12 +98,12 @@ fn as_user(config: &str, args: &[&str]) -> std::process::Output {
 
 /// An operator's established connection. A leader whose clock is past the expiry of all certificates rejects
 /// new connections, but keeps existing ones.
-struct Connected {
+struct OperatorConnection {
     store: Client,
     runtime: tokio::runtime::Runtime,
 }
 
-impl Connected {
+impl OperatorConnection {
     fn to(cluster: &Cluster) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -123,7 +123,7 @@ impl Connected {
     }
 
     /// Waits until the health findings report this node's clock as ahead.
-    fn wait_named(&self, node: &str) {
+    fn wait_for_skew_report(&self, node: &str) {
         let named = format!("{node} by +");
         wait_until(&format!("health says {named}"), SOON, || {
             let findings = health(&self.status());
@@ -139,12 +139,12 @@ impl Connected {
 }
 
 /// Contents of a removed object that can be restored for an hour, and of an object locked for 14 days.
-struct Kept {
+struct RetainedObjects {
     removed: Vec<u8>,
     locked: Vec<u8>,
 }
 
-impl Kept {
+impl RetainedObjects {
     fn store(cluster: &Cluster) -> Self {
         let kept = Self {
             removed: bytes(1, 1_500_000),
@@ -177,7 +177,7 @@ impl Kept {
         cluster.assert_content("locked/x", &self.locked);
 
         let more = cluster.put_files(seed..seed + 2, 300_000, &[]);
-        wait_whole(cluster);
+        wait_until_healthy(cluster);
         cluster.assert_deep(&more);
         for name in ["trash/removed", "locked/x"] {
             cluster.run(&["verify", name, "--deep"]);
@@ -188,21 +188,21 @@ impl Kept {
 
 #[test]
 #[ignore = "test-all: needs libfaketime"]
-fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
-    if !is_there() {
+fn leader_clock_jump_expires_nothing_early() {
+    if !is_installed() {
         return;
     }
 
-    let cluster = quick();
+    let cluster = cluster_with_short_grace();
     let clocks = Clocks::of(&cluster, &MEMBERS);
-    let kept = Kept::store(&cluster);
+    let kept = RetainedObjects::store(&cluster);
     wait_for_members(&cluster, "before");
     let leader = cluster.leader();
 
     // The leader's clock jumps 400 days ahead until it is replaced. If commands were timestamped by that clock,
     // all uploads of the next 400 days would be fenced, removed objects would be deleted, and locks would
     // expire.
-    let connected = Connected::to(&cluster);
+    let connected = OperatorConnection::to(&cluster);
     clocks.set(&leader, "+400d");
     wait_until("another member leads", SOON, || {
         connected
@@ -211,28 +211,28 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
             .iter()
             .any(|member| member.leader && member.name != leader)
     });
-    connected.wait_named(&leader);
+    connected.wait_for_skew_report(&leader);
 
-    let told = connected.status();
+    let status = connected.status();
     assert!(
-        told.now_ms < now_ms() + SLACK_MS,
+        status.now_ms < now_ms() + SLACK_MS,
         "the cluster's clock follows its leader's: {}",
-        told.now_ms
+        status.now_ms
     );
-    assert_eq!((told.trash, told.files), (1, 2));
+    assert_eq!((status.trash, status.files), (1, 2));
 
-    clocks.set(&leader, RIGHT);
+    clocks.set(&leader, NO_OFFSET);
     connected.close();
-    wait_agreed(&cluster);
+    wait_until_clocks_agree(&cluster);
     kept.assert_still_there(&cluster, 10);
 
     // That leader has stepped down. The new leader's clock jumps 15 days ahead, past both the undelete and
     // the retention period, but not past any certificate's expiry. Users and members are unaffected.
     let leader = cluster.leader();
     clocks.set(&leader, "+15d");
-    let wrong = Instant::now();
-    wait_named(&cluster, &leader, '+');
-    while wrong.elapsed() < HELD {
+    let skewed_at = Instant::now();
+    wait_for_skew_report(&cluster, &leader, '+');
+    while skewed_at.elapsed() < SKEW_DURATION {
         cluster
             .fails(&["rm", "locked/x", "--purge"])
             .expect(1, "locked");
@@ -240,22 +240,22 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
     }
 
     wait_until("another one leads", SOON, || cluster.leader() != leader);
-    clocks.set(&leader, RIGHT);
-    wait_agreed(&cluster);
+    clocks.set(&leader, NO_OFFSET);
+    wait_until_clocks_agree(&cluster);
     kept.assert_still_there(&cluster, 30);
 }
 
 #[test]
 #[ignore = "test-all: needs libfaketime"]
-fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
-    if !is_there() {
+fn data_node_clock_skew_loses_no_data() {
+    if !is_installed() {
         return;
     }
 
-    let cluster = quick();
+    let cluster = cluster_with_short_grace();
     let mut files = cluster.put_files(1..4, 400_000, &[]);
     let clocks = Clocks::of(&cluster, &["data-1", "data-2"]);
-    wait_whole(&cluster);
+    wait_until_healthy(&cluster);
 
     // Read from a stalled pipe, so that a put stays in progress with connections to all three nodes.
     let content = bytes(9, 80 << 18);
@@ -292,9 +292,9 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     // fully, the second only in part.
     clocks.set("data-1", "+400d");
     clocks.set("data-2", "-3h");
-    let wrong = Instant::now();
-    wait_named(&cluster, "data-1", '+');
-    wait_named(&cluster, "data-2", '-');
+    let skewed_at = Instant::now();
+    wait_for_skew_report(&cluster, "data-1", '+');
+    wait_for_skew_report(&cluster, "data-2", '-');
 
     pipe.write_all(second).unwrap();
     drop(pipe);
@@ -306,7 +306,7 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     );
     let cid = String::from_utf8(output.stdout).unwrap().trim().to_string();
 
-    while wrong.elapsed() < HELD {
+    while skewed_at.elapsed() < SKEW_DURATION {
         files
             .iter()
             .for_each(|(cid, content)| cluster.assert_content(cid, content));
@@ -317,9 +317,9 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
         "{status}"
     );
 
-    clocks.set("data-1", RIGHT);
-    clocks.set("data-2", RIGHT);
-    wait_agreed(&cluster);
+    clocks.set("data-1", NO_OFFSET);
+    clocks.set("data-2", NO_OFFSET);
+    wait_until_clocks_agree(&cluster);
     files.push((cid, content));
 
     // All three accept pieces again, and their disks are consistent after a restart.
@@ -327,23 +327,23 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     ["data-1", "data-2"]
         .iter()
         .for_each(|node| clocks.restart(node));
-    wait_whole(&cluster);
+    wait_until_healthy(&cluster);
     files.extend(cluster.put_files(7..8, 400_000, &[]));
     cluster.assert_deep(&files);
 }
 
-fn leads(status: &Value, who: impl Fn(&Value) -> bool) -> bool {
+fn leader_name_matches(status: &Value, predicate: impl Fn(&Value) -> bool) -> bool {
     status["members"]
         .as_array()
         .unwrap()
         .iter()
-        .any(|m| m["leader"] == true && who(&m["name"]))
+        .any(|m| m["leader"] == true && predicate(&m["name"]))
 }
 
 #[test]
 #[ignore = "test-all: needs libfaketime"]
-fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_stay() {
-    if !is_there() {
+fn member_clock_skew_keeps_access_and_revocation() {
+    if !is_installed() {
         return;
     }
 
@@ -357,14 +357,14 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
     if cluster.leader() == MEMBERS[0] {
         cluster.devnet("stop", MEMBERS[0], &[]);
         cluster.wait_status("another one leads", SOON, |s| {
-            leads(s, |name| name != MEMBERS[0])
+            leader_name_matches(s, |name| name != MEMBERS[0])
         });
         clocks.start(MEMBERS[0]);
     }
     wait_for_members(&cluster, "b");
 
     clocks.set(MEMBERS[0], "-3h");
-    wait_named(&cluster, MEMBERS[0], '-');
+    wait_for_skew_report(&cluster, MEMBERS[0], '-');
     cluster.run(&["status"]);
 
     cluster.devnet("stop", "data-3", &[]);
@@ -377,26 +377,26 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
 
     let carol = cluster.user("client", "carol", &["*:write"]);
     assert!(as_user(&carol, &["ls", "b"]).status.success());
-    clocks.set(MEMBERS[0], RIGHT);
-    wait_agreed(&cluster);
+    clocks.set(MEMBERS[0], NO_OFFSET);
+    wait_until_clocks_agree(&cluster);
 
-    a_certificate_from_ahead_is_revoked(&cluster, &clocks, &carol);
-    a_member_that_renewed_itself_ahead_takes_part_again(&cluster, &clocks);
-    wait_whole(&cluster);
+    check_future_certificate_is_revoked(&cluster, &clocks, &carol);
+    check_member_replaces_future_certificate(&cluster, &clocks);
+    wait_until_healthy(&cluster);
     cluster.assert_deep(&files);
 }
 
 /// A user's certificate is renewed while the issuer's clock is 20 minutes ahead, so its issue time is in the
 /// future. A revocation before that time must still invalidate it.
-fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, carol: &str) {
+fn check_future_certificate_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, carol: &str) {
     // Only the leader issues certificates.
     let leader = cluster.leader();
     clocks.set(&leader, "+20m");
-    wait_named(cluster, &leader, '+');
+    wait_for_skew_report(cluster, &leader, '+');
 
     // Over two thirds of the validity period have passed, which triggers renewal. The rest exceeds the
     // leader's skew.
-    let net = cluster.folder().display().to_string();
+    let net = cluster.devnet_dir().display().to_string();
     let identity = cluster.path("carol/identity");
     let issue = [
         "cluster", "issue", "--dir", &net, "--role", "client", "--name", "carol", "--out",
@@ -415,15 +415,15 @@ fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
         "{}",
         String::from_utf8_lossy(&listed.stderr)
     );
-    let shown = wmall_transport::Identity::load(Path::new(&identity)).unwrap();
-    let renewed_ms = shown.peer().issued_ms;
+    let renewed = wmall_transport::Identity::load(Path::new(&identity)).unwrap();
+    let renewed_ms = renewed.peer().issued_ms;
     assert!(
         renewed_ms > now_ms() + 15 * 60_000,
         "renewed by another clock: at {renewed_ms}"
     );
 
-    clocks.set(&leader, RIGHT);
-    wait_agreed(cluster);
+    clocks.set(&leader, NO_OFFSET);
+    wait_until_clocks_agree(cluster);
     assert!(as_user(carol, &["ls", "b"]).status.success());
 
     cluster.run(&["node", "revoke", "carol", "--role", "client"]);
@@ -435,7 +435,7 @@ fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
 /// A member restarts with its clock 40 days ahead. Its certificate appears expired, so it issues itself one
 /// that becomes valid in 40 days. Once its clock is corrected it must replace that certificate, which its
 /// peers would reject.
-fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks: &Clocks<'_>) {
+fn check_member_replaces_future_certificate(cluster: &Cluster, clocks: &Clocks<'_>) {
     let leader = cluster.leader();
     let follower = |but: &str| {
         MEMBERS
@@ -444,7 +444,11 @@ fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks
             .unwrap()
     };
     let ahead = follower("");
-    let identity = cluster.folder().join("nodes").join(ahead).join("identity");
+    let identity = cluster
+        .devnet_dir()
+        .join("nodes")
+        .join(ahead)
+        .join("identity");
     let certificate = || std::fs::read(identity.join("cert.pem")).unwrap();
     let before = certificate();
 
@@ -456,7 +460,7 @@ fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks
     cluster.run(&["bucket", "create", "meanwhile"]);
     cluster.wait_heartbeats(3);
 
-    clocks.set(ahead, RIGHT);
+    clocks.set(ahead, NO_OFFSET);
     clocks.restart(ahead);
     wait_for_members(cluster, "again");
 
@@ -471,12 +475,12 @@ fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks
 
 #[test]
 #[ignore = "test-all: needs libfaketime"]
-fn an_upload_that_starts_during_an_election_waits_for_the_cluster_time() {
-    if !is_there() {
+fn upload_during_election_waits_for_cluster_time() {
+    if !is_installed() {
         return;
     }
 
-    let cluster = quick();
+    let cluster = cluster_with_short_grace();
     wait_for_members(&cluster, "before");
 
     let leader = cluster.leader();
@@ -486,14 +490,14 @@ fn an_upload_that_starts_during_an_election_waits_for_the_cluster_time() {
         .unwrap();
     cluster.devnet("kill", follower, &[]);
     cluster.devnet("kill", &leader, &[]);
-    std::thread::sleep(HELD);
+    std::thread::sleep(SKEW_DURATION);
 
     let file = cluster.write("in", b"content");
     let config = cluster.config();
     let upload = std::thread::spawn(move || {
         wmall_at("+3h", &["--config", &config, "put", &file, "before/file"])
     });
-    std::thread::sleep(HELD);
+    std::thread::sleep(SKEW_DURATION);
 
     cluster.devnet("start", follower, &[]);
     let output = upload.join().unwrap();

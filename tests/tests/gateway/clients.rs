@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use wmall_tests::s3::environment;
 use wmall_tests::{Cluster, bytes, repository, wait_until};
 
-use super::{LONG, MIB, up};
+use super::{LONG, MIB, cluster_with_gateways};
 
 /// The clients that `tests/s3/clients.sh` runs.
 const CLIENTS: [&str; 6] = ["aws", "boto3", "rclone", "restic", "curl", "aria2"];
@@ -167,8 +167,8 @@ async fn run_object_store(
 
 #[test]
 #[ignore = "test-all: needs aws-cli, boto3, rclone, restic, curl and aria2"]
-fn stock_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
-    let (cluster, s3) = up(&["--metadata", "1", "--data", "4"]);
+fn stock_clients_survive_gateway_and_node_loss() {
+    let (cluster, s3) = cluster_with_gateways(&["--metadata", "1", "--data", "4"]);
     let content = bytes(1, 21 * MIB);
     std::fs::create_dir_all(Path::new(&cluster.path("in")).join("sub dir")).unwrap();
     cluster.write("in/large", &content);

@@ -4,11 +4,11 @@ use std::io::Write;
 use std::process::Command;
 
 use rustix::process::Signal;
-use wmall_tests::beside::Beside;
+use wmall_tests::beside::ExtraNode;
 use wmall_tests::s3::{Reply, S3};
 use wmall_tests::{Cluster, bytes, http_get, wait_until, wmall, wmall_fails};
 
-use super::{LONG, MIB, up};
+use super::{LONG, MIB, cluster_with_gateways};
 
 /// Returns the text of the health finding with this code, if there is one.
 fn finding(cluster: &Cluster, code: &str) -> Option<String> {
@@ -31,8 +31,9 @@ fn wait_for_finding(cluster: &Cluster, code: &str, text: &str) {
 
 #[test]
 #[ignore = "test-all"]
-fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
-    let (cluster, s3) = up(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
+fn lost_data_or_quorum_truncates_or_returns_503() {
+    let (cluster, s3) =
+        cluster_with_gateways(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
     let content = bytes(1, 8 * MIB);
     s3.put("/blocks/large", &content);
 
@@ -66,10 +67,13 @@ fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
 
     let range = format!("bytes={0}-{0}", 5 * MIB);
     let part = s3.begin("GET /blocks/large", &[("range", &range)], 0);
-    let cut = s3.call("GET /blocks/large").is(200);
+    let truncated = s3.call("GET /blocks/large").is(200);
     Reply::read(&part).fails(503, "SlowDown");
-    assert_eq!(cut.header("content-length"), content.len().to_string());
-    assert!(cut.body.len() <= 4 * MIB && content.starts_with(&cut.body));
+    assert_eq!(
+        truncated.header("content-length"),
+        content.len().to_string()
+    );
+    assert!(truncated.body.len() <= 4 * MIB && content.starts_with(&truncated.body));
     wait_for_finding(&cluster, "GATEWAY_FAILING", "gateway-1 failed 2");
 
     cluster.devnet("kill", "metadata-1", &[]);
@@ -87,8 +91,9 @@ fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_drained_gateway_finishes_its_requests_and_only_a_killed_one_is_reported() {
-    let (cluster, s3) = up(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
+fn gateway_drains_on_stop_and_is_reported_if_killed() {
+    let (cluster, s3) =
+        cluster_with_gateways(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
     let beats = || {
         cluster.metric(
             "metadata-1",
@@ -123,7 +128,7 @@ fn a_drained_gateway_finishes_its_requests_and_only_a_killed_one_is_reported() {
     wait_until("it has exited", LONG, || {
         cluster.process("gateway-1")["running"] == false
     });
-    let log = std::fs::read_to_string(cluster.folder().join("logs/gateway-1.log")).unwrap();
+    let log = std::fs::read_to_string(cluster.devnet_dir().join("logs/gateway-1.log")).unwrap();
     assert!(
         log.contains(r#""method":"PUT","path":"/blocks/late""#),
         "{log}"
@@ -152,8 +157,9 @@ fn a_drained_gateway_finishes_its_requests_and_only_a_killed_one_is_reported() {
 
 #[test]
 #[ignore = "test-all: needs curl"]
-fn a_gateway_joins_by_token_and_reloads_its_certificate() {
-    let (cluster, s3) = up(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
+fn gateway_joins_by_token_and_reloads_certificate() {
+    let (cluster, s3) =
+        cluster_with_gateways(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
     s3.put("/blocks/x", b"over TLS");
     cluster.run(&["bucket", "set", "blocks", "--public"]);
 
@@ -223,7 +229,7 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
             .success()
     );
 
-    let _edge = Beside::gateway(config.as_ref());
+    let _edge = ExtraNode::gateway(config.as_ref());
     wait_for_finding(
         &cluster,
         "GATEWAY_CERTIFICATE",
@@ -254,8 +260,8 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_full_cluster_gives_507() {
-    let (_cluster, s3) = up(&[
+fn full_cluster_returns_507() {
+    let (_cluster, s3) = cluster_with_gateways(&[
         "--metadata",
         "1",
         "--data",

@@ -10,7 +10,7 @@ use super::{LONG, MIB, small_cluster};
 
 #[test]
 #[ignore = "test-all"]
-fn a_bad_upload_leaves_no_object() {
+fn bad_upload_leaves_no_object() {
     let (_cluster, s3) = small_cluster();
     let other_sha256 = sha256(b"other");
     for (header, code) in [
@@ -78,11 +78,12 @@ fn a_bad_upload_leaves_no_object() {
     Reply::read(&stream).fails(400, "EntityTooLarge");
     Reply::read(&s3.begin("PUT /blocks/bad", &[], 6 << 30)).fails(400, "EntityTooLarge");
 
-    let mut cut = s3.begin("PUT /blocks/bad", &[], 9 << 20);
-    cut.write_all(&bytes(1, 8 * MIB))
-        .and_then(|()| cut.shutdown(Shutdown::Write))
+    let mut truncated = s3.begin("PUT /blocks/bad", &[], 9 << 20);
+    truncated
+        .write_all(&bytes(1, 8 * MIB))
+        .and_then(|()| truncated.shutdown(Shutdown::Write))
         .unwrap();
-    let _ = std::io::copy(&mut cut, &mut std::io::sink());
+    let _ = std::io::copy(&mut truncated, &mut std::io::sink());
 
     s3.send("PUT /blocks/bad", &[("x-pad", &"x".repeat(40_000))], b"")
         .fails(400, "RequestHeaderSectionTooLarge");
@@ -110,7 +111,7 @@ fn a_bad_upload_leaves_no_object() {
 
 #[test]
 #[ignore = "test-all"]
-fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
+fn slow_clients_neither_block_others_nor_leak_memory() {
     const BUDGET: u64 = 128 << 20;
     let (cluster, s3) = small_cluster();
     cluster.reconfigure("gateway-1", |config| {
@@ -159,7 +160,7 @@ fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
 
 #[test]
 #[ignore = "test-all"]
-fn stalled_uploads_hold_only_what_they_sent_and_are_logged_when_they_end() {
+fn stalled_uploads_use_little_memory_and_are_logged() {
     let (cluster, s3) = small_cluster();
     let settings =
         "memory = '128MiB'\ntrusted_proxies = ['127.0.0.1', '::1']\nlimits.anonymous.requests = 1";
@@ -184,7 +185,7 @@ fn stalled_uploads_hold_only_what_they_sent_and_are_logged_when_they_end() {
     s3.put("/blocks/fast", &bytes(1, 9 * MIB));
 
     drop(stalled);
-    let log = || std::fs::read_to_string(cluster.folder().join("logs/gateway-1.log")).unwrap();
+    let log = || std::fs::read_to_string(cluster.devnet_dir().join("logs/gateway-1.log")).unwrap();
     wait_until("every upload is logged", LONG, || {
         log().matches(r#""from":"192.0.2.7""#).count() == 100
     });

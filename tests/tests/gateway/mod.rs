@@ -19,7 +19,7 @@ const LONG: Duration = Duration::from_secs(60);
 
 /// Starts a cluster with two gateways and the bucket `blocks`. Also returns an S3 client for the
 /// first gateway.
-fn up(options: &[&str]) -> (Cluster, S3) {
+fn cluster_with_gateways(options: &[&str]) -> (Cluster, S3) {
     let cluster = Cluster::up_with(&[options, &["--gateway", "2"]].concat());
     let s3 = S3::of(&cluster, "gateway-1");
     s3.call("PUT /blocks").is(200);
@@ -27,11 +27,11 @@ fn up(options: &[&str]) -> (Cluster, S3) {
 }
 
 fn small_cluster() -> (Cluster, S3) {
-    up(&["--metadata", "1", "--data", "3"])
+    cluster_with_gateways(&["--metadata", "1", "--data", "3"])
 }
 
 /// Returns the number of chunk writes that the data nodes have served.
-fn writes(cluster: &Cluster) -> u64 {
+fn chunk_writes(cluster: &Cluster) -> u64 {
     data_calls(cluster, "put")
 }
 
@@ -137,7 +137,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         (2, whole_reads)
     );
 
-    let before = writes(&cluster);
+    let before = chunk_writes(&cluster);
     let copy = s3
         .send(
             "PUT /blocks/copy",
@@ -146,7 +146,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         )
         .is(200);
     assert!(
-        writes(&cluster) - before <= 3,
+        chunk_writes(&cluster) - before <= 3,
         "only the manifest is written"
     );
     assert_eq!(
@@ -200,7 +200,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
 
 #[test]
 #[ignore = "test-all"]
-fn exactly_one_of_a_hundred_conditional_writers_wins() {
+fn exactly_one_conditional_writer_wins() {
     let (cluster, s3) = small_cluster();
     let gateways = [s3, S3::of(&cluster, "gateway-2")];
     let race = |condition: (&str, &str), round: usize| {
@@ -263,10 +263,10 @@ fn any_gateway_continues_a_multipart_upload() {
             .complete(&upload, &etags[1..])
             .fails(400, "InvalidPart");
 
-        let before = writes(&cluster);
+        let before = chunk_writes(&cluster);
         let done = second.complete(&upload, &etags).is(200);
         assert_eq!(
-            writes(&cluster) - before <= 6,
+            chunk_writes(&cluster) - before <= 6,
             part_bytes == 8 * MIB,
             "only aligned parts move no data"
         );
@@ -305,7 +305,7 @@ fn any_gateway_continues_a_multipart_upload() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
+fn access_follows_key_rights_or_public_setting() {
     let (cluster, admin) = small_cluster();
     cluster.run(&["bucket", "create", "locked", "--retain", "1h"]);
     let cid = admin
@@ -471,7 +471,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_request_that_is_not_understood_changes_nothing() {
+fn unsupported_request_changes_nothing() {
     let (cluster, s3) = small_cluster();
     let cid = s3
         .put("/blocks/kept", b"precious")

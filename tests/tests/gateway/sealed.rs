@@ -8,7 +8,7 @@ use super::*;
 /// Plaintext marker that the tests search for in the cluster's files.
 const CANARY: &str = "canary-in-a-sealed-bucket";
 
-fn marked(seed: u64, length: usize) -> Vec<u8> {
+fn bytes_with_canary(seed: u64, length: usize) -> Vec<u8> {
     [CANARY.as_bytes(), &bytes(seed, length), CANARY.as_bytes()].concat()
 }
 
@@ -33,10 +33,10 @@ fn fails_as(config: &str, command: &str) -> String {
 
 #[test]
 #[ignore = "test-all"]
-fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
+fn only_readers_decrypt_but_repair_needs_no_key() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let owner = cluster.config();
-    let content = marked(1, 9 * MIB);
+    let content = bytes_with_canary(1, 9 * MIB);
     let file = cluster.write("large", &content);
     let small = cluster.write("small", CANARY.as_bytes());
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
@@ -65,7 +65,7 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     run_as(&bob, &format!("proof {cid} --chunk 1"));
 
     cluster.wipe("data-1");
-    cluster.wait_answer(
+    cluster.wait_json(
         &["bucket", "grades", "orders"],
         "the repair ends",
         LONG,
@@ -99,7 +99,7 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
         "files under both keys match: {unchanged:?}"
     );
 
-    a_download_resumes_and_objects_move_to_the_new_key(&cluster, &copy);
+    check_resumed_download_and_reencryption(&cluster, &copy);
     cluster.assert_content("orders/large", &content);
 
     assert_eq!(files_with(&cluster, CANARY), [""; 0]);
@@ -116,7 +116,7 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
+fn reader_detects_and_restores_replaced_keyring() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let other = cluster.user("admin", "other", &[]);
     let file = cluster.write("file", CANARY.as_bytes());
@@ -165,7 +165,7 @@ fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
+fn gateway_serves_sealed_bucket_only_as_reader() {
     let (cluster, s3) = small_cluster();
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
     s3.send("PUT /orders/early", &[], CANARY.as_bytes())
@@ -200,7 +200,7 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
         (CANARY, CANARY, etag.as_str())
     );
 
-    let parts = [marked(1, 5 * MIB), marked(2, 70_000)];
+    let parts = [bytes_with_canary(1, 5 * MIB), bytes_with_canary(2, 70_000)];
     let upload = s3.begin_multipart("/orders/large");
     let send = |(part, number): (&Vec<u8>, u8)| {
         s3.put(&format!("{upload}&partNumber={number}"), part)
@@ -284,7 +284,7 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
     s3.call("GET /orders/swapped").is(500);
 }
 
-fn a_download_resumes_and_objects_move_to_the_new_key(cluster: &Cluster, copy: &str) {
+fn check_resumed_download_and_reencryption(cluster: &Cluster, copy: &str) {
     std::fs::rename(format!("{copy}/large"), format!("{copy}/.large.wmall-part")).unwrap();
     let reads = data_calls(cluster, "read_piece");
     cluster.run(&["sync", "orders/", copy, "--include", "large"]);
@@ -296,12 +296,12 @@ fn a_download_resumes_and_objects_move_to_the_new_key(cluster: &Cluster, copy: &
     // Runs `seal reencrypt`, and counts the objects and removed versions that still use an earlier
     // key.
     let counts = |options: &[&str]| {
-        let shown = cluster.json_any(&[&["seal", "reencrypt", "orders"], options].concat());
-        let earlier = shown["keys"]
+        let report = cluster.json_any(&[&["seal", "reencrypt", "orders"], options].concat());
+        let earlier = report["keys"]
             .as_object()
             .unwrap()
             .iter()
-            .filter(|(id, _)| shown["current_key"] != **id);
+            .filter(|(id, _)| report["current_key"] != **id);
         ["objects", "removed_versions"].map(|count| {
             earlier
                 .clone()
@@ -353,7 +353,8 @@ fn no_command_loses_the_keys_of_a_recreated_bucket() {
     run_as(&bob, "seal accept orders");
     assert_eq!(run_as(&bob, "get orders/new -O -"), b"precious");
 
-    let mut copies = std::fs::read_dir(cluster.folder().join("identities/admin/keyrings")).unwrap();
+    let mut copies =
+        std::fs::read_dir(cluster.devnet_dir().join("identities/admin/keyrings")).unwrap();
     let earlier = copies.find_map(|entry| {
         Some(entry.unwrap().path().display().to_string()).filter(|path| path.contains('~'))
     });

@@ -17,14 +17,14 @@ use super::*;
 const POOL: PoolId = PoolId(1);
 const SCHEME: &str = "rs:2+2";
 
-fn coded_cluster() -> (Cluster, S3) {
-    up(&["--metadata", "1", "--data", "4", "--scheme", SCHEME])
+fn erasure_coded_cluster() -> (Cluster, S3) {
+    cluster_with_gateways(&["--metadata", "1", "--data", "4", "--scheme", SCHEME])
 }
 
 #[test]
 #[ignore = "test-all"]
 fn shards_go_directly_and_survive_a_dead_node() {
-    let (cluster, s3) = coded_cluster();
+    let (cluster, s3) = erasure_coded_cluster();
     let put = |seed| s3.put(&format!("/blocks/{seed}"), &bytes(seed, 5 * MIB + 1));
     let tcp = |n| {
         cluster.metric(
@@ -65,14 +65,14 @@ fn shards_go_directly_and_survive_a_dead_node() {
 }
 
 /// A gateway with a faulty encoder.
-struct Writer {
+struct FaultyGateway {
     config: ClientConfig,
     admin: Client,
     gateway: Endpoint,
     upload: UploadId,
 }
 
-impl Writer {
+impl FaultyGateway {
     async fn of(cluster: &Cluster) -> Self {
         let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
         let identity = Path::new(&cluster.config()).with_file_name("nodes/gateway-1/identity");
@@ -85,7 +85,7 @@ impl Writer {
     }
 
     /// Sends `shard` directly to the data node that holds `slot` of the chunk `content`.
-    async fn send(
+    async fn send_shard(
         &self,
         content: &[u8],
         slot: u8,
@@ -134,7 +134,7 @@ impl Writer {
 
         let mut receipts = Vec::new();
         for (slot, shard) in (0..).zip(&shards).filter(|(slot, _)| *slot != 1) {
-            receipts.push(self.send(content, slot, shard).await.unwrap());
+            receipts.push(self.send_shard(content, slot, shard).await.unwrap());
         }
 
         let chunk = ChunkId::of(content);
@@ -185,21 +185,21 @@ impl Writer {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
 async fn wrong_shards_displace_nothing_and_are_detected() {
-    let (cluster, s3) = coded_cluster();
-    let writer = Writer::of(&cluster).await;
+    let (cluster, s3) = erasure_coded_cluster();
+    let writer = FaultyGateway::of(&cluster).await;
 
     let stored = bytes(8, 2000);
     s3.put("/blocks/stored", &stored);
     cluster.wait_status("all shards are stored", LONG, |s| s["tickets"] == 0);
     assert_eq!(
-        writer.send(&stored, 0, &[7; 1000]).await,
+        writer.send_shard(&stored, 0, &[7; 1000]).await,
         Err(ErrorCode::BadReceipt)
     );
     cluster.run(&["verify", "--deep", "blocks/stored"]);
 
     let staged = bytes(9, 2000);
     for slot in 0..4 {
-        writer.send(&staged, slot, &[7; 1000]).await.unwrap();
+        writer.send_shard(&staged, slot, &[7; 1000]).await.unwrap();
     }
     s3.put("/blocks/staged", &staged);
     cluster.assert_content("blocks/staged", &staged);

@@ -2,11 +2,11 @@
 
 use wmall_tests::{bytes, wait_until};
 
-use super::{LONG, MIB, small_cluster, up};
+use super::{LONG, MIB, cluster_with_gateways, small_cluster};
 
 #[test]
 #[ignore = "test-all"]
-fn a_right_covers_only_its_prefix_and_its_permissions() {
+fn right_covers_only_its_prefix_and_permissions() {
     let (cluster, admin) = small_cluster();
     let cid = admin
         .put("/blocks/other/secret", b"secret")
@@ -76,8 +76,8 @@ fn a_right_covers_only_its_prefix_and_its_permissions() {
 
 #[test]
 #[ignore = "test-all"]
-fn anyone_downloads_a_public_prefix_without_listing_also_from_parity() {
-    let (cluster, admin) = up(&["--metadata", "1", "--data", "4"]);
+fn public_prefix_allows_degraded_reads_not_listing() {
+    let (cluster, admin) = cluster_with_gateways(&["--metadata", "1", "--data", "4"]);
     cluster.run(&[
         "pool",
         "create",

@@ -4,7 +4,7 @@ use super::small_cluster;
 
 #[test]
 #[ignore = "test-all"]
-fn versions_and_locks_are_the_same_for_s3_and_the_command_line() {
+fn s3_and_cli_agree_on_versions_and_locks() {
     let (cluster, admin) = small_cluster();
     admin
         .send(

@@ -16,20 +16,20 @@ const DATA: [&str; 7] = [
 const SHARDS: &[&str] = &["--chunk-size", "64K", "--scheme", "rs:4+2"];
 const COPIES: &[&str] = &["--chunk-size", "64K", "--pool", "3x"];
 
-type Counted = BTreeMap<&'static str, (BTreeSet<Key>, u64)>;
+type PiecesByNode = BTreeMap<&'static str, (BTreeSet<Key>, u64)>;
 
 /// Returns, for each node, the keys of its pieces and their total bytes.
-fn count(cluster: &Cluster, nodes: &[&'static str]) -> Counted {
-    let of = |node: &&'static str| {
+fn count_pieces(cluster: &Cluster, nodes: &[&'static str]) -> PiecesByNode {
+    let count_node = |node: &&'static str| {
         let pieces = segments::pieces(&cluster.disk(node));
         let bytes = pieces.values().map(|p| p.length).sum();
         (*node, (pieces.into_keys().collect(), bytes))
     };
-    nodes.iter().map(of).collect()
+    nodes.iter().map(count_node).collect()
 }
 
 /// Counts chunks by redundancy grade, derived from how many nodes hold a piece of each.
-fn grades(counted: &Counted) -> BTreeMap<&'static str, u64> {
+fn grades(counted: &PiecesByNode) -> BTreeMap<&'static str, u64> {
     let mut pieces: BTreeMap<&Key, usize> = BTreeMap::new();
     counted
         .values()
@@ -52,19 +52,19 @@ fn grades(counted: &Counted) -> BTreeMap<&'static str, u64> {
 }
 
 /// Waits until status and metrics match what is on these nodes' disks, recounting on each poll.
-fn agree(cluster: &Cluster, nodes: &[&'static str]) {
+fn wait_until_reports_match_disks(cluster: &Cluster, nodes: &[&'static str]) {
     wait_until("status and metrics agree with the disks", LONG, || {
-        let counted = count(cluster, nodes);
+        let counted = count_pieces(cluster, nodes);
         let status = cluster.json(&["status"]);
         let by_node = counted.iter().all(|(node, (keys, bytes))| {
             let disk = disk(&status, node, "disk-1");
-            let told = [
+            let reported = [
                 disk["pieces"].as_u64().unwrap(),
                 disk["used_bytes"].as_u64().unwrap(),
             ];
             let measured = ["wmall_pieces", "wmall_piece_bytes"].map(|m| cluster.metric(node, m));
             let real = [keys.len() as u64, *bytes];
-            told == real && measured == real
+            reported == real && measured == real
         });
 
         by_node
@@ -86,13 +86,13 @@ fn events(cluster: &Cluster, kind: &str) -> Vec<Value> {
         .collect()
 }
 
-fn sum(events: &[Value]) -> u64 {
+fn total_slots(events: &[Value]) -> u64 {
     events.iter().map(|e| e["slots"].as_u64().unwrap()).sum()
 }
 
 #[test]
 #[ignore = "test-all"]
-fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
+fn status_metrics_and_events_match_disk_contents() {
     let options = [
         "--metadata",
         "1",
@@ -117,23 +117,23 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     for removed in [0, 1, 6] {
         cluster.run(&["rm", &files[removed].0, "--purge"]);
     }
-    let rest = |s: &Value| is_at_rest(s) && s["condemned_chunks"] == 0;
-    cluster.wait_status("everything is at rest", LONG, rest);
-    agree(&cluster, &DATA);
+    let is_settled = |s: &Value| is_at_rest(s) && s["condemned_chunks"] == 0;
+    cluster.wait_status("everything is at rest", LONG, is_settled);
+    wait_until_reports_match_disks(&cluster, &DATA);
 
     let others: Vec<&str> = DATA.into_iter().filter(|node| *node != "data-3").collect();
     // Stop one node under maintenance, so that no repair starts: exactly its pieces are reported missing.
     cluster.run(&["node", "maintenance", "data-3", "--for", "10min"]);
     cluster.devnet("stop", "data-3", &[]);
     cluster.wait_status("it is missed", LONG, |s| chunks(s, &["warning"]) > 0);
-    agree(&cluster, &others);
+    wait_until_reports_match_disks(&cluster, &others);
 
     let before = slots(&cluster.json(&["status"]), "data-3");
     cluster.run(&["node", "maintenance", "data-3", "--end"]);
     cluster.wait_status("it is replaced", LONG, |s| {
-        slots(s, "data-3") == 0 && rest(s)
+        slots(s, "data-3") == 0 && is_settled(s)
     });
-    agree(&cluster, &others);
+    wait_until_reports_match_disks(&cluster, &others);
 
     // Each slot of data-3 moved exactly once, and every move completed.
     wait_until("the events tell of it", LONG, || {
@@ -143,20 +143,21 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
             .filter(|e| e["reason"] == "lost")
             .cloned()
             .collect();
-        sum(&lost) == before && sum(&events(&cluster, "moves_arrived")) == sum(&moved)
+        total_slots(&lost) == before
+            && total_slots(&events(&cluster, "moves_arrived")) == total_slots(&moved)
     });
 
     let down = events(&cluster, "disk_down");
     let status = cluster.json(&["status"]);
-    let told: Vec<&Value> = down.iter().map(|e| &e["disk"]).collect();
-    assert_eq!(told, [&disk(&status, "data-3", "disk-1")["id"]]);
+    let down_disks: Vec<&Value> = down.iter().map(|e| &e["disk"]).collect();
+    assert_eq!(down_disks, [&disk(&status, "data-3", "disk-1")["id"]]);
 
     // The node returns, receives its share of about 330 slots, and drops pieces that now belong elsewhere.
     cluster.devnet("start", "data-3", &[]);
     cluster.wait_status("it is used again", LONG, |s| {
-        slots(s, "data-3") > 200 && rest(s)
+        slots(s, "data-3") > 200 && is_settled(s)
     });
-    agree(&cluster, &DATA);
+    wait_until_reports_match_disks(&cluster, &DATA);
     assert_eq!(events(&cluster, "disk_back").len(), 1);
 
     files.retain(|(cid, _)| cluster.json_any(&["file", "show", cid]) != Value::Null);

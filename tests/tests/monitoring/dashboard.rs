@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use serde_json::Value;
 use wmall_tests::chain::ChainUsers;
-use wmall_tests::reader::Reader;
+use wmall_tests::reader::DashboardClient;
 use wmall_tests::{Cluster, bytes, section, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(60);
 
 /// Returns one sign-in link per member.
-fn links(cluster: &Cluster) -> Vec<String> {
+fn sign_in_links(cluster: &Cluster) -> Vec<String> {
     let links = cluster.json(&["dashboard"]);
     links
         .as_array()
@@ -25,7 +25,7 @@ fn links(cluster: &Cluster) -> Vec<String> {
 
 #[test]
 #[ignore = "test-all: needs script and curl"]
-fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
+fn dashboard_matches_cli_and_enforces_access() {
     let cluster = Cluster::up_with(&["--data", "4", "--validators", "4"]);
     let height = ChainUsers::of(&cluster).act();
     cluster.run(&["bucket", "create", "b"]);
@@ -35,9 +35,9 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
         &["b/one & two", "--chunk-size", "64K", "--ack", "all"],
     );
 
-    let links = links(&cluster);
+    let links = sign_in_links(&cluster);
     assert_eq!(links.len(), 3);
-    let stranger = Reader {
+    let stranger = DashboardClient {
         address: links[0].split('/').nth(2).unwrap().into(),
         cookie: "wmall=x".into(),
     };
@@ -55,7 +55,10 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
         assert_eq!(stranger.get(path).0, 401, "{path}");
     }
 
-    let readers: Vec<Reader> = links.iter().map(|link| Reader::sign_in(link)).collect();
+    let readers: Vec<DashboardClient> = links
+        .iter()
+        .map(|link| DashboardClient::sign_in(link))
+        .collect();
     let used = links[0]
         .strip_prefix("http://")
         .unwrap()
@@ -68,7 +71,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
         "a link is good once"
     );
 
-    let agree = |readers: &[&Reader]| {
+    let agree = |readers: &[&DashboardClient]| {
         let status = cluster.json(&["status"]);
         let capacity = &status["capacity"]["ratio_ppm"].as_f64().unwrap() / 1e6;
         let wanted = [
@@ -81,7 +84,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
             wanted.iter().all(|words| page.contains(words.as_str()))
         })
     };
-    let all: Vec<&Reader> = readers.iter().collect();
+    let all: Vec<&DashboardClient> = readers.iter().collect();
     wait_until("all members and the command agree", LONG, || agree(&all));
 
     // The metrics and `wmall top` show the same numbers.
@@ -111,21 +114,22 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
             .any(|m| m["leader"] == true)
     });
 
-    let left: Vec<&Reader> = readers
+    let survivors: Vec<&DashboardClient> = readers
         .iter()
         .filter(|r| TcpStream::connect(&r.address).is_ok())
         .collect();
-    assert_eq!(left.len(), 2);
+    assert_eq!(survivors.len(), 2);
     wait_until("they tell of the silent one", LONG, || {
-        left.iter()
+        survivors
+            .iter()
             .all(|reader| reader.page("/").contains("MEMBERS_SILENT"))
     });
     wait_until("all agree under the new leader", LONG, || {
-        agree(&left) && metrics_and_top_agree()
+        agree(&survivors) && metrics_and_top_agree()
     });
 
     // Detail pages, including the commands that they suggest.
-    let reader = left[0];
+    let reader = survivors[0];
     let seats = reader.page("/");
     assert!(
         seats.contains("id=\"validators\"") && seats.matches("4 of 4").count() == 4,
@@ -149,7 +153,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
             .page("/nodes/data-1")
             .contains("wmall node drain data-1")
     );
-    for reader in &left {
+    for reader in &survivors {
         assert!(reader.page("/capacity").contains("data-4/disk-1"));
         assert!(
             reader
@@ -197,7 +201,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let config = cluster.user("viewer", "eve", &[]);
     let asked = wmall(&["--config", &config, "-o", "json", "dashboard"]);
     let link: Value = serde_json::from_slice(&asked.stdout).unwrap();
-    let eve = Reader::sign_in(link[0].as_str().unwrap());
+    let eve = DashboardClient::sign_in(link[0].as_str().unwrap());
     assert!(eve.page("/").contains("eve (viewer)"));
     assert_eq!(
         (eve.get("/buckets").0, eve.get(&format!("/files/{cid}")).0),
@@ -254,7 +258,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
 /// Drives the dashboard in Chromium.
 #[test]
 #[ignore = "test-all: needs Chromium"]
-fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
+fn browser_shows_node_failure_without_reload() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--validators", "4"]);
     wmall_tests::chain::ChainUsers::of(&cluster).act();
     cluster.reconfigure("metadata-1", |config| {
@@ -266,19 +270,19 @@ fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
         &["blocks/1.blk", "--chunk-size", "64K"],
     );
 
-    let link = links(&cluster).remove(0);
+    let link = sign_in_links(&cluster).remove(0);
     let url = link.split_once("/login").unwrap().0;
-    let folder = wmall_tests::repository().join("tests");
+    let tests_dir = wmall_tests::repository().join("tests");
     let program = wmall_tests::binary().display().to_string();
-    let net = cluster.folder().display().to_string();
+    let net = cluster.devnet_dir().display().to_string();
     let output = Command::new("node")
-        .arg(folder.join("browser/look.cjs"))
+        .arg(tests_dir.join("browser/look.cjs"))
         .args([
             url, &link, &program, "devnet", "kill", "data-1", "--dir", &net,
         ])
         .env(
             "NODE_PATH",
-            folder.join("../target/tools/browser/node_modules"),
+            tests_dir.join("../target/tools/browser/node_modules"),
         )
         .output()
         .expect("no node; `make test-tools` installs it");
@@ -312,7 +316,11 @@ fn every_text_and_finding_has_a_translation() {
         .flat_map(|call| source.split(call).skip(1));
     let texts = calls.filter_map(|rest| rest.trim_start().strip_prefix('"')?.split('"').next());
     for english in texts.chain(wmall_client::finding_codes()) {
-        let places = chinese.get(english).map(|text| text.matches('{').count());
-        assert_eq!(places, Some(english.matches('{').count()), "{english}");
+        let placeholders = chinese.get(english).map(|text| text.matches('{').count());
+        assert_eq!(
+            placeholders,
+            Some(english.matches('{').count()),
+            "{english}"
+        );
     }
 }

@@ -21,20 +21,20 @@ fn finding(cluster: &Cluster, code: &str) -> Option<String> {
     Some(found["what"].as_str()?.to_string())
 }
 
-fn comes(cluster: &Cluster, code: &str, named: &str) {
+fn wait_for_finding(cluster: &Cluster, code: &str, named: &str) {
     wait_until(&format!("{code} names {named}"), LONG, || {
         finding(cluster, code).is_some_and(|what| what.contains(named))
     });
 }
 
-fn goes(cluster: &Cluster, code: &str) {
+fn wait_until_finding_clears(cluster: &Cluster, code: &str) {
     // Require a response, because without a leader there are no findings at all.
     wait_until(&format!("{code} goes"), LONG, || {
         cluster.json_any(&["health"]).is_array() && finding(cluster, code).is_none()
     });
 }
 
-fn copy(from: &Path, to: &Path) {
+fn copy_directory(from: &Path, to: &Path) {
     assert!(
         Command::new("cp")
             .arg("-a")
@@ -45,15 +45,15 @@ fn copy(from: &Path, to: &Path) {
     );
 }
 
-fn change(cluster: &Cluster, node: &str, how: impl FnOnce(&mut toml::Table)) {
+fn edit_config(cluster: &Cluster, node: &str, edit: impl FnOnce(&mut toml::Table)) {
     let path = cluster.node_config(node);
     let mut config: toml::Table = fs::read_to_string(&path).unwrap().parse().unwrap();
-    how(&mut config);
+    edit(&mut config);
     fs::write(&path, config.to_string()).unwrap();
 }
 
 /// Returns an address with no listener.
-fn nobody() -> String {
+fn unused_address() -> String {
     wmall_runtime::ports::free().unwrap().to_string()
 }
 
@@ -63,7 +63,7 @@ fn is_healthy(cluster: &Cluster) -> bool {
 
 #[test]
 #[ignore = "test-all"]
-fn broken_promises_are_named_until_they_hold_again() {
+fn findings_are_reported_until_resolved() {
     let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "3", "--data", "4"]);
     let backups = cluster.path("backups");
     let mut files = cluster.put_files(1..3, 1 << 20, &["--chunk-size", "64K"]);
@@ -73,7 +73,7 @@ fn broken_promises_are_named_until_they_hold_again() {
     let disk = cluster.disk("data-3");
     let before = PathBuf::from(cluster.path("before"));
     cluster.devnet("stop", "data-3", &[]);
-    copy(&disk, &before);
+    copy_directory(&disk, &before);
     cluster.devnet("start", "data-3", &[]);
 
     let all_up = |s: &Value| (1..=4).all(|i| node(s, &format!("data-{i}"))["state"] == "up");
@@ -83,14 +83,14 @@ fn broken_promises_are_named_until_they_hold_again() {
     cluster.devnet("stop", "data-3", &[]);
     fs::copy(disk.join("starts"), before.join("starts")).unwrap();
     fs::remove_dir_all(&disk).unwrap();
-    copy(&before, &disk);
+    copy_directory(&before, &disk);
 
     // Restart all members, so that no leader remembers the disk's journal position or the recent commits.
     MEMBERS
         .iter()
         .for_each(|member| cluster.devnet("stop", member, &[]));
     for member in MEMBERS {
-        change(&cluster, member, |config| {
+        edit_config(&cluster, member, |config| {
             config.insert("reach_every".into(), "500ms".into());
             let mut backup = toml::Table::new();
             backup.insert("dir".into(), backups.as_str().into());
@@ -116,16 +116,16 @@ fn broken_promises_are_named_until_they_hold_again() {
     // Make data-1 advertise a dead address. Wait until it is unresponsive first, or the new process would be
     // rejected as a duplicate.
     let silent = |s: &Value| node(s, "data-1")["state"] != "up";
-    let nowhere = nobody();
+    let nowhere = unused_address();
     cluster.devnet("stop", "data-1", &[]);
     cluster.wait_status("it is silent", LONG, silent);
-    change(&cluster, "data-1", |config| {
+    edit_config(&cluster, "data-1", |config| {
         drop(config.insert("advertise".into(), nowhere.as_str().into()))
     });
     cluster.devnet("start", "data-1", &[]);
 
     // The heartbeats of data-1 arrive, but no other node can connect to it.
-    comes(
+    wait_for_finding(
         &cluster,
         "NODE_UNREACHABLE",
         &format!("data-1 at {nowhere}"),
@@ -136,25 +136,25 @@ fn broken_promises_are_named_until_they_hold_again() {
 
     cluster.devnet("stop", "data-1", &[]);
     cluster.wait_status("it is silent", LONG, silent);
-    change(&cluster, "data-1", |config| {
+    edit_config(&cluster, "data-1", |config| {
         drop(config.remove("advertise"))
     });
     cluster.devnet("start", "data-1", &[]);
-    goes(&cluster, "NODE_UNREACHABLE");
+    wait_until_finding_clears(&cluster, "NODE_UNREACHABLE");
 
     // Replace the backup directory with a regular file.
-    let holds_some = || fs::read_dir(&backups).is_ok_and(|mut files| files.next().is_some());
-    wait_until("backups are written", LONG, holds_some);
+    let has_backups = || fs::read_dir(&backups).is_ok_and(|mut files| files.next().is_some());
+    wait_until("backups are written", LONG, has_backups);
     wait_until("a file is in the place of the folder", LONG, || {
         // Retry, because a member may recreate the directory between these two calls.
         let _ = fs::remove_dir_all(&backups);
         fs::write(&backups, "no folder").is_ok()
     });
-    comes(&cluster, "BACKUP_FAILED", "metadata-2");
-    comes(&cluster, "BACKUP_STALE", "metadata-3");
+    wait_for_finding(&cluster, "BACKUP_FAILED", "metadata-2");
+    wait_for_finding(&cluster, "BACKUP_STALE", "metadata-3");
 
     fs::remove_file(&backups).unwrap();
-    goes(&cluster, "BACKUP_FAILED");
+    wait_until_finding_clears(&cluster, "BACKUP_FAILED");
 
     // With one of three metadata nodes down, the cluster keeps working and `wmall health` reports the node.
     let leader = cluster.leader();
@@ -163,17 +163,17 @@ fn broken_promises_are_named_until_they_hold_again() {
         .find(|member| *member != leader)
         .unwrap();
     cluster.devnet("kill", follower, &[]);
-    comes(&cluster, "MEMBERS_SILENT", follower);
+    wait_for_finding(&cluster, "MEMBERS_SILENT", follower);
     cluster.devnet("start", follower, &[]);
-    goes(&cluster, "MEMBERS_SILENT");
+    wait_until_finding_clears(&cluster, "MEMBERS_SILENT");
 
     wait_until("it is healthy again", LONG, || is_healthy(&cluster));
-    settings_are_changed_and_taken_back(&cluster);
+    check_reload_reverts_overrides(&cluster);
     cluster.assert_deep(&files);
 }
 
 /// An operator overrides settings of running processes, and reloading the configuration files reverts them.
-fn settings_are_changed_and_taken_back(cluster: &Cluster) {
+fn check_reload_reverts_overrides(cluster: &Cluster) {
     cluster.run(&["node", "set", "data-2", "log.filter=debug"]);
     cluster.run(&[
         "node",
@@ -182,7 +182,7 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
         "repair.slots_to_disk=16",
         "repair.disk_bytes=1GiB",
     ]);
-    comes(cluster, "SETTINGS_CHANGED", "2 on metadata-1, 1 on data-2");
+    wait_for_finding(cluster, "SETTINGS_CHANGED", "2 on metadata-1, 1 on data-2");
     let shown = cluster.run(&["status"]);
     assert!(
         shown.contains("log.filter = \"debug\"") && shown.contains("repair.slots_to_disk = 16"),
@@ -199,13 +199,13 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
             .expect(1, "bad_request");
     }
 
-    let hang_up = |node: &str| cluster.signal(node, Signal::HUP);
+    let reload = |node: &str| cluster.signal(node, Signal::HUP);
     // Reloading an invalid file changes nothing.
-    change(cluster, "data-2", |config| {
+    edit_config(cluster, "data-2", |config| {
         drop(config.insert("nonsense".into(), 1.into()))
     });
-    hang_up("data-2");
-    let log = cluster.folder().join("logs/data-2.log");
+    reload("data-2");
+    let log = cluster.devnet_dir().join("logs/data-2.log");
     wait_until("it says what is wrong", LONG, || {
         fs::read_to_string(&log)
             .unwrap()
@@ -213,7 +213,7 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
     });
     assert!(finding(cluster, "SETTINGS_CHANGED").is_some());
 
-    change(cluster, "data-2", |config| drop(config.remove("nonsense")));
-    ["data-2", "metadata-1"].into_iter().for_each(hang_up);
-    goes(cluster, "SETTINGS_CHANGED");
+    edit_config(cluster, "data-2", |config| drop(config.remove("nonsense")));
+    ["data-2", "metadata-1"].into_iter().for_each(reload);
+    wait_until_finding_clears(cluster, "SETTINGS_CHANGED");
 }

@@ -17,15 +17,15 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 use wmall_tests::byzantine::ByzantineNode;
-use wmall_tests::faketime::{Clocks, RIGHT, is_there};
+use wmall_tests::faketime::{Clocks, NO_OFFSET, is_installed};
 use wmall_tests::fixture::files_below;
-use wmall_tests::prometheus::{Prometheus, rules};
+use wmall_tests::prometheus::{Prometheus, rules_dir};
 use wmall_tests::{Cluster, http_get, status, wait_until};
 
 const LONG: Duration = Duration::from_secs(90);
 
 /// Metrics that every process has, whatever its role.
-const EVERYWHERE: [&str; 11] = [
+const COMMON_METRICS: [&str; 11] = [
     "wmall_build_info",
     "wmall_known_feature_level",
     "wmall_certificate_seconds",
@@ -54,7 +54,7 @@ fn check_metrics(cluster: &Cluster) {
             .lines()
             .filter_map(|line| line.split(['{', ' ']).next())
             .collect();
-        let missing: Vec<&&str> = EVERYWHERE
+        let missing: Vec<&&str> = COMMON_METRICS
             .iter()
             .filter(|name| !names.contains(*name))
             .collect();
@@ -84,7 +84,7 @@ fn check_metrics(cluster: &Cluster) {
 
 /// Corrupts a backup, freezes a validator and skews a clock. Each raises a finding and an alert until
 /// resolved.
-fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheus) {
+fn check_alerts_fire_until_resolved(cluster: &Cluster, prometheus: &Prometheus) {
     let leader = cluster.leader();
     let backups = PathBuf::from(cluster.path("backups"));
     cluster.reconfigure(&leader, |config| {
@@ -110,16 +110,16 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
     std::fs::write(&path, &content).unwrap();
 
     cluster.signal("validator-4", Signal::STOP);
-    let clocks = is_there().then(|| Clocks::of(cluster, &["data-2"]));
+    let clocks = is_installed().then(|| Clocks::of(cluster, &["data-2"]));
     clocks
         .iter()
         .for_each(|clocks| clocks.set("data-2", "+20m"));
 
     let only_the_cause_pages = || {
-        let told = prometheus.told();
+        let notified = prometheus.notified_alerts();
         prometheus.firing().contains("WmallChainAtRisk")
-            && told.contains("WmallPromiseBroken")
-            && !told.contains("WmallChainAtRisk")
+            && notified.contains("WmallPromiseBroken")
+            && !notified.contains("WmallChainAtRisk")
     };
     wait_until("only the cause pages", LONG, only_the_cause_pages);
 
@@ -132,15 +132,15 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
             .collect::<Vec<_>>()
     };
     assert!(codes(cluster.json_any(&["health"])).contains(&"CHAIN_AT_RISK".into()));
-    prometheus.wait_told("VALIDATORS_SILENT", true);
+    prometheus.wait_notified("VALIDATORS_SILENT", true);
 
     // Once the cause is muted, the alert for its consequence is no longer suppressed.
     cluster.run(&["health", "mute", "VALIDATORS_SILENT", "--ttl", "1h"]);
-    prometheus.wait_told("WmallChainAtRisk", true);
+    prometheus.wait_notified("WmallChainAtRisk", true);
     cluster.run(&["health", "mute", "CHAIN_AT_RISK", "--ttl", "1h"]);
-    prometheus.wait_told("WmallChainAtRisk", false);
+    prometheus.wait_notified("WmallChainAtRisk", false);
     cluster.run(&["health", "unmute", "CHAIN_AT_RISK"]);
-    prometheus.wait_told("WmallChainAtRisk", true);
+    prometheus.wait_notified("WmallChainAtRisk", true);
 
     cluster
         .fails(&["node", "ok-to-stop", "validator-1"])
@@ -152,20 +152,20 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
             .is_null()
     });
 
-    prometheus.wait_told("BACKUP_UNVERIFIED", true);
+    prometheus.wait_notified("BACKUP_UNVERIFIED", true);
     std::fs::remove_file(&path).unwrap();
     if let Some(clocks) = clocks {
-        prometheus.wait_told("CLOCK_SKEW", true);
-        clocks.set("data-2", RIGHT);
-        prometheus.wait_told("CLOCK_SKEW", false);
+        prometheus.wait_notified("CLOCK_SKEW", true);
+        clocks.set("data-2", NO_OFFSET);
+        prometheus.wait_notified("CLOCK_SKEW", false);
     }
-    prometheus.wait_told("BACKUP_UNVERIFIED", false);
-    prometheus.wait_told("WmallChainAtRisk", false);
+    prometheus.wait_notified("BACKUP_UNVERIFIED", false);
+    prometheus.wait_notified("WmallChainAtRisk", false);
 }
 
 /// Checks the alerts for a disk that takes seconds per write, and for a node that repeatedly becomes
 /// unresponsive.
-fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Prometheus) {
+fn check_slow_disk_and_flapping_alerts(cluster: &Cluster, prometheus: &Prometheus) {
     let slow = ByzantineNode::instead_of(cluster, "data-3", &["slow"]);
     let mut seed = 100;
     wait_until("DISK_SLOW is told", LONG, || {
@@ -174,7 +174,7 @@ fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Promet
             &cluster.write("more", &wmall_tests::bytes(seed, 100_000)),
             &[],
         );
-        prometheus.told().contains("DISK_SLOW")
+        prometheus.notified_alerts().contains("DISK_SLOW")
     });
     drop(slow);
     cluster.devnet("start", "data-3", &[]);
@@ -190,18 +190,18 @@ fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Promet
         cluster.signal("data-2", Signal::CONT);
         wait_for("up");
     }
-    prometheus.wait_told("NODE_FLAPPING", true);
-    prometheus.wait_told("DISK_SLOW", false);
+    prometheus.wait_notified("NODE_FLAPPING", true);
+    prometheus.wait_notified("DISK_SLOW", false);
 
     // The leader remembers flaps for an hour; another test covers that expiry. A new leader starts from zero.
     cluster.devnet("stop", &cluster.leader(), &[]);
-    prometheus.wait_told("MEMBERS_SILENT", true);
-    prometheus.wait_told("NODE_FLAPPING", false);
+    prometheus.wait_notified("MEMBERS_SILENT", true);
+    prometheus.wait_notified("NODE_FLAPPING", false);
 }
 
 /// Returns the names in the alerting rules that look like this project's metrics.
-fn names_in_rules() -> BTreeSet<String> {
-    let text = std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
+fn metric_names_in_rules() -> BTreeSet<String> {
+    let text = std::fs::read_to_string(rules_dir().join("wmall.rules.yml")).unwrap();
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     words
         .filter(|word| word.starts_with("wmall_") || word.starts_with("process_"))
@@ -226,7 +226,7 @@ fn table_of_metrics(prometheus: &Prometheus) -> String {
 
 #[test]
 #[ignore = "test-all: needs Prometheus"]
-fn rules_fire_and_clear_and_are_explained() {
+fn alert_rules_are_tested_and_documented() {
     for (program, arguments) in [
         (
             "promtool",
@@ -237,7 +237,7 @@ fn rules_fire_and_clear_and_are_explained() {
     ] {
         let output = Command::new(program)
             .args(arguments)
-            .current_dir(rules())
+            .current_dir(rules_dir())
             .output();
         let output =
             output.unwrap_or_else(|_| panic!("no {program}; `make test-tools` installs it"));
@@ -249,7 +249,7 @@ fn rules_fire_and_clear_and_are_explained() {
         );
     }
 
-    let read = |path: &str| std::fs::read_to_string(rules().join(path)).unwrap();
+    let read = |path: &str| std::fs::read_to_string(rules_dir().join(path)).unwrap();
     let rules = read("wmall.rules.yml");
     let tests = read("wmall.test.yml") + &read("days.test.yml");
     let docs = read("../../docs/runbook.md");
@@ -294,8 +294,8 @@ fn rules_fire_and_clear_and_are_explained() {
 /// Checks each systemd unit, pointed at the binary under test: it must verify, and have a low exposure score.
 #[test]
 #[ignore = "test-all: needs systemd"]
-fn systemd_takes_the_units_and_hears_of_a_node() {
-    let folder = tempfile::tempdir().unwrap();
+fn systemd_units_verify_and_node_sends_notifications() {
+    let directory = tempfile::tempdir().unwrap();
     let units = wmall_tests::repository().join("deploy/systemd");
     let program = wmall_tests::binary().display().to_string();
     for role in [
@@ -308,7 +308,7 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
     ] {
         let name = format!("wmall-{role}@.service");
         let text = std::fs::read_to_string(units.join(&name)).unwrap();
-        let path = folder.path().join(format!("wmall-{role}@test.service"));
+        let path = directory.path().join(format!("wmall-{role}@test.service"));
         std::fs::write(&path, text.replace("/usr/bin/wmall", &program)).unwrap();
 
         for arguments in [
@@ -330,11 +330,11 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
 
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
     cluster.devnet("stop", "data-1", &[]);
-    let path = folder.path().join("notify");
+    let path = directory.path().join("notify");
     let socket = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
     socket.set_read_timeout(Some(LONG)).unwrap();
-    let config = cluster.folder().join("nodes/data-1/data-node.toml");
-    let log = folder.path().join("journal");
+    let config = cluster.devnet_dir().join("nodes/data-1/data-node.toml");
+    let log = directory.path().join("journal");
     let journal = std::fs::File::create(&log).unwrap();
     let stream = std::fs::metadata(&log).unwrap();
 
@@ -354,7 +354,7 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
         .spawn()
         .unwrap();
 
-    let hear = |word: &str| {
+    let wait_for_notification = |word: &str| {
         let mut bytes = [0; 256];
         while !String::from_utf8_lossy(&bytes).contains(word) {
             let length = socket
@@ -364,12 +364,12 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
         }
     };
 
-    hear("READY=1");
-    hear("WATCHDOG=1");
+    wait_for_notification("READY=1");
+    wait_for_notification("WATCHDOG=1");
 
-    let asked = rustix::process::Pid::from_child(&node);
-    rustix::process::kill_process(asked, rustix::process::Signal::TERM).unwrap();
-    hear("STOPPING=1");
+    let pid = rustix::process::Pid::from_child(&node);
+    rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
+    wait_for_notification("STOPPING=1");
     assert!(node.wait().unwrap().success());
 
     let log = std::fs::read_to_string(log).unwrap();
@@ -381,7 +381,7 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
 
 #[test]
 #[ignore = "test-all: needs Prometheus"]
-fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
+fn prometheus_matches_cli_and_alerts_on_faults() {
     let cluster = Cluster::up_with(&["--data", "4", "--validators", "4"]);
     cluster.put(&cluster.write("file", &wmall_tests::bytes(1, 100_000)), &[]);
     cluster.run(&["bucket", "create", "mirrored"]);
@@ -395,7 +395,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
         .iter()
         .filter_map(Value::as_str)
         .collect();
-    let missing: Vec<String> = names_in_rules()
+    let missing: Vec<String> = metric_names_in_rules()
         .into_iter()
         .filter(|name| !known.contains(name.as_str()))
         .collect();
@@ -404,22 +404,22 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
         "rules go by metrics that no process has: {missing:?}"
     );
 
-    let own = cluster
-        .folder()
+    let devnet_config = cluster
+        .devnet_dir()
         .join("prometheus/prometheus.yml")
         .display()
         .to_string();
     assert!(
         Command::new("promtool")
-            .args(["check", "config", &own])
+            .args(["check", "config", &devnet_config])
             .status()
             .unwrap()
             .success()
     );
 
     // Given a devnet's directory, `doctor` checks the cluster as well as the machine.
-    let folder = cluster.folder().display().to_string();
-    let checks = cluster.json_any(&["doctor", "--dir", &folder]);
+    let directory = cluster.devnet_dir().display().to_string();
+    let checks = cluster.json_any(&["doctor", "--dir", &directory]);
     let is_fine = |what: &str| {
         checks.as_array().is_some_and(|all| {
             all.iter()
@@ -438,8 +438,8 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
         wait_until(&format!("{expression} has series"), LONG, shown);
     }
 
-    let used =
-        expressions.join(" ") + &std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
+    let used = expressions.join(" ")
+        + &std::fs::read_to_string(rules_dir().join("wmall.rules.yml")).unwrap();
     let table = table_of_metrics(&prometheus);
     let is_shown = |name: &&str| {
         let name = ["_count", "_sum"]
@@ -456,7 +456,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     assert!(unused.is_empty(), "no panel and no rule has {unused:?}");
 
     check_metrics(&cluster);
-    let documented = std::fs::read_to_string(rules().join("../../docs/metrics.md")).unwrap();
+    let documented = std::fs::read_to_string(rules_dir().join("../../docs/metrics.md")).unwrap();
     assert!(
         documented.ends_with(&table),
         "docs/metrics.md is to end with this table:\n\n{table}"
@@ -485,7 +485,8 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
         http_get(&leader, "/healthz?stop=data-1").unwrap(),
         "ok to stop\n"
     );
-    let refused = wmall_tests::http_ask(&leader, "/healthz?stop=data-1,data-2", "", LONG).unwrap();
+    let refused =
+        wmall_tests::http_get_raw(&leader, "/healthz?stop=data-1,data-2", "", LONG).unwrap();
     assert_eq!(refused.split(' ').nth(1), Some("412"));
     assert_eq!(refused.lines().last(), error["error"]["reason"].as_str());
 
@@ -528,10 +529,10 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
             .contains("cannot reach a majority")
     );
     wait_until("people hear of the cause alone", LONG, || {
-        let told = prometheus.told();
+        let notified = prometheus.notified_alerts();
         prometheus.firing().contains("WmallProcessDown")
-            && told.contains("WmallNoLeader")
-            && !told.contains("WmallProcessDown")
+            && notified.contains("WmallNoLeader")
+            && !notified.contains("WmallProcessDown")
     });
 
     others
@@ -546,10 +547,10 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
             .iter()
             .all(|name| firing.contains(*name))
     });
-    prometheus.wait_told("NODES_DOWN", true);
+    prometheus.wait_notified("NODES_DOWN", true);
 
     cluster.run(&["health", "mute", "NODES_DOWN", "--ttl", "1h"]);
-    prometheus.wait_told("NODES_DOWN", false);
+    prometheus.wait_notified("NODES_DOWN", false);
 
     cluster.devnet("start", "data-1", &[]);
     wait_until("all is well", LONG, || {
@@ -558,6 +559,6 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
             && !firing.iter().any(|name| name.starts_with("WmallPromise"))
     });
 
-    faults_are_told_until_they_are_over(&cluster, &prometheus);
-    slow_disks_and_flapping_nodes_are_told(&cluster, &prometheus);
+    check_alerts_fire_until_resolved(&cluster, &prometheus);
+    check_slow_disk_and_flapping_alerts(&cluster, &prometheus);
 }

@@ -3,7 +3,8 @@
 use super::*;
 
 fn panels_of(dashboard: &str) -> Vec<Value> {
-    let text = std::fs::read_to_string(rules().join(format!("../grafana/{dashboard}"))).unwrap();
+    let text =
+        std::fs::read_to_string(rules_dir().join(format!("../grafana/{dashboard}"))).unwrap();
     serde_json::from_str::<Value>(&text).unwrap()["panels"]
         .as_array()
         .unwrap()
@@ -12,7 +13,7 @@ fn panels_of(dashboard: &str) -> Vec<Value> {
 
 /// Returns the panels of all dashboards.
 pub(super) fn panels() -> Vec<Value> {
-    let files = files_below(&rules().join("../grafana"));
+    let files = files_below(&rules_dir().join("../grafana"));
     files
         .iter()
         .flat_map(|file| panels_of(file.file_name().unwrap().to_str().unwrap()))
@@ -37,7 +38,7 @@ pub(super) fn expressions(panel: &Value) -> Vec<String> {
 }
 
 #[test]
-fn stat_panels_show_the_present_and_treat_no_data_as_a_fault() {
+fn stat_panels_are_instant_and_red_without_data() {
     for panel in panels()
         .iter()
         .filter(|panel| panel["type"] != "timeseries")
@@ -73,7 +74,7 @@ fn stat_panels_show_the_present_and_treat_no_data_as_a_fault() {
 
 #[test]
 #[ignore = "test-all: needs Prometheus"]
-fn panels_survive_a_leader_change_and_go_blank_in_an_outage() {
+fn panels_survive_failover_and_go_blank_in_outage() {
     let cluster = Cluster::up_with(&["--data", "3", "--pgs", "16"]);
     cluster.put_files(0..1, 1000, &[]);
     let prometheus = Prometheus::run(&cluster);
@@ -83,13 +84,13 @@ fn panels_survive_a_leader_change_and_go_blank_in_an_outage() {
     cluster.devnet("kill", &cluster.leader(), &[]);
     wait_until("the next leader is scraped", LONG, || files() == 2);
 
-    let of_cluster = [
+    let cluster_panels = [
         panels_of("wmall-capacity.json"),
         panels_of("wmall-cluster.json"),
         panels_of("wmall-durability.json"),
     ]
     .concat();
-    for panel in &of_cluster {
+    for panel in &cluster_panels {
         for (target, expression) in panel["targets"]
             .as_array()
             .unwrap()
@@ -108,7 +109,7 @@ fn panels_survive_a_leader_change_and_go_blank_in_an_outage() {
     }
 
     let table = expressions(
-        of_cluster
+        cluster_panels
             .iter()
             .find(|panel| panel["type"] == "table")
             .unwrap(),

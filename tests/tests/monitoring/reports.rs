@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use wmall_proto::{ChunkId, PgId};
-use wmall_tests::reader::Reader;
+use wmall_tests::reader::DashboardClient;
 use wmall_tests::{Cluster, bytes, status, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(90);
@@ -22,7 +22,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 
 /// Starts a cluster with the bucket `hot` in the default pool and the bucket `coded` in the
 /// erasure-coded pool `cold`.
-fn up(options: &str) -> Cluster {
+fn cluster_with_buckets(options: &str) -> Cluster {
     let cluster = Cluster::up_with(&words(options));
     cluster.run(&words("pool create cold --scheme rs:2+1 --pgs 128"));
     cluster.run(&words("bucket create hot"));
@@ -43,13 +43,13 @@ fn as_user(config: &str, line: &str) -> Value {
     serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
 
-fn sign_in(config: &str) -> Reader {
-    Reader::sign_in(as_user(config, "dashboard")[0].as_str().unwrap())
+fn sign_in(config: &str) -> DashboardClient {
+    DashboardClient::sign_in(as_user(config, "dashboard")[0].as_str().unwrap())
 }
 
 #[test]
-fn dead_node_beside_a_drain_is_one_cause_and_undrain_fixes_it() {
-    let cluster = &up("--metadata 1 --data 4 --down-grace 4s");
+fn dead_node_during_drain_has_one_cause_and_remedy() {
+    let cluster = &cluster_with_buckets("--metadata 1 --data 4 --down-grace 4s");
     put(cluster, "hot/a", &bytes(1, 1 << 20));
     put(cluster, "coded/a", &bytes(1, 1 << 20));
 
@@ -118,8 +118,8 @@ fn dead_node_beside_a_drain_is_one_cause_and_undrain_fixes_it() {
 }
 
 #[test]
-fn accounts_are_exact_and_history_survives_the_leader() {
-    let cluster = &up("--data 3");
+fn usage_is_exact_and_history_survives_failover() {
+    let cluster = &cluster_with_buckets("--data 3");
     for member in ["metadata-1", "metadata-2", "metadata-3"] {
         cluster.reconfigure(member, |config| {
             config
@@ -158,7 +158,7 @@ fn accounts_are_exact_and_history_survives_the_leader() {
         ("removed", 12_000),
         ("awaiting_deletion", 24_000),
     ]);
-    cluster.wait_answer(&["capacity"], "every byte has its account", LONG, |usage| {
+    cluster.wait_json(&["capacity"], "every byte has its account", LONG, |usage| {
         let accounts = items(&usage["accounts"]).map(|one| {
             (
                 one["kind"].as_str().unwrap(),
@@ -190,7 +190,7 @@ fn accounts_are_exact_and_history_survives_the_leader() {
 
     let last = items(&history()).last().unwrap().clone();
     cluster.devnet("kill", &cluster.leader(), &[]);
-    cluster.wait_answer(
+    cluster.wait_json(
         &words("capacity history"),
         "the next leader continues it",
         LONG,
@@ -240,8 +240,8 @@ fn even_content(first_seed: u64) -> Vec<u8> {
 }
 
 #[test]
-fn plans_come_true() {
-    let cluster = &up(
+fn capacity_plans_match_actual_results() {
+    let cluster = &cluster_with_buckets(
         "--metadata 1 --data 6 --pgs 128 --disk-bytes 1G --down-grace 12s --condemned-grace 1s",
     );
     // A slow restart must not start repairs that no plan has predicted.
@@ -264,7 +264,7 @@ fn plans_come_true() {
             .unwrap()
     };
 
-    let carry_out = |options: &str, nodes: std::ops::Range<u32>, change: &dyn Fn()| {
+    let check_plan = |options: &str, nodes: std::ops::Range<u32>, change: &dyn Fn()| {
         let plan = cluster.json(&words(&format!("capacity plan {options}")));
         let before = backfilled(nodes.clone()) as f64 + 1.5 * cold_bytes();
         change();
@@ -291,10 +291,10 @@ fn plans_come_true() {
 
     // The changes never return a slot to a disk that still has its pieces, because such a move
     // would copy nothing. Each range lists the nodes that receive data.
-    carry_out("--remove data-6", 1..6, &|| {
+    check_plan("--remove data-6", 1..6, &|| {
         drop(cluster.run(&words("node drain data-6 --yes")))
     });
-    carry_out("--lose-zone zone-5", 1..5, &|| {
+    check_plan("--lose-zone zone-5", 1..5, &|| {
         cluster.devnet("kill", "data-5", &[]);
         cluster.wait_status("the node is down", LONG, |s| {
             status::node(s, "data-5")["state"] == "down"
@@ -304,7 +304,7 @@ fn plans_come_true() {
     // Adding a disk restarts the node, which resets its counter.
     cluster.reconfigure("data-1", |_| {});
     cluster.wait_heartbeats(1);
-    carry_out("--add-disks 1x1G@data-1", 1..5, &|| {
+    check_plan("--add-disks 1x1G@data-1", 1..5, &|| {
         cluster.add_disk(
             "data-1",
             "disk-2",
@@ -315,7 +315,7 @@ fn plans_come_true() {
             status::node(s, "data-1")["disks"][1]["slots"].as_u64() > Some(0)
         });
     });
-    carry_out("--move hot@cold", 1..5, &|| {
+    check_plan("--move hot@cold", 1..5, &|| {
         drop(cluster.run(&words("bucket move hot --pool cold --wait")))
     });
 }
@@ -323,7 +323,7 @@ fn plans_come_true() {
 #[test]
 fn last_gateway_may_not_stop() {
     let cluster = Cluster::up_with(&words("--metadata 1 --data 1 --scheme 1x --gateway=2"));
-    cluster.wait_answer(
+    cluster.wait_json(
         &words("node ok-to-stop gateway-1"),
         "the other gateway reports",
         LONG,

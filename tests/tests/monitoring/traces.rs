@@ -1,13 +1,13 @@
 //! Tests tracing in all roles, runtime setting changes, and that diagnostics leak no secrets.
 
 use wmall_tests::collector::{Collector, Span};
-use wmall_tests::reader::Reader;
+use wmall_tests::reader::DashboardClient;
 
 use super::*;
 
 /// Returns whether there is a complete trace of a put: through the metadata leader and down to the disks of
 /// all three replicas, with no span missing in between.
-fn has_whole_put(all: &[Span]) -> bool {
+fn has_complete_put_trace(all: &[Span]) -> bool {
     let Some(first) = all
         .iter()
         .find(|span| span.name == "put" && span.parent.is_empty())
@@ -24,9 +24,9 @@ fn has_whole_put(all: &[Span]) -> bool {
 }
 
 /// Collects the secrets in a cluster's files: the lines of private keys, and the disks' signing keys.
-fn secrets(folder: &Path) -> Vec<String> {
+fn secrets(directory: &Path) -> Vec<String> {
     let mut all = Vec::new();
-    for path in files_below(folder) {
+    for path in files_below(directory) {
         let name = path.file_name().unwrap().to_string_lossy();
         let is_key = name.ends_with("key.pem") || name.ends_with(".key");
         if !is_key && name != "disk.json" {
@@ -48,7 +48,7 @@ fn secrets(folder: &Path) -> Vec<String> {
 }
 
 /// Collects all of a cluster's diagnostic output, each text paired with its source.
-fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
+fn collect_diagnostics(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
     let bundle = cluster.path("bundle.tar");
     cluster.run(&["support", "bundle", &bundle]);
     let read = |path: &Path| String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned();
@@ -60,7 +60,7 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
     let mut all = vec![
         (
             "the dashboard".to_string(),
-            Reader::sign_in(&link).page("/nodes/data-1"),
+            DashboardClient::sign_in(&link).page("/nodes/data-1"),
         ),
         ("the bundle".to_string(), read(Path::new(&bundle))),
         ("traces".into(), format!("{:?}", collector.spans())),
@@ -97,7 +97,7 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
         ));
     }
 
-    for path in files_below(&cluster.folder().join("logs")) {
+    for path in files_below(&cluster.devnet_dir().join("logs")) {
         all.push((path.display().to_string(), read(&path)));
     }
 
@@ -114,7 +114,7 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
 
 #[test]
 #[ignore = "test-all: needs curl"]
-fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
+fn put_is_traced_to_disks_and_no_secret_leaks() {
     let collector = Collector::start();
     let variables = [
         ("OTEL_EXPORTER_OTLP_ENDPOINT", collector.address()),
@@ -124,7 +124,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
         ),
         ("OTEL_BSP_SCHEDULE_DELAY", "200"),
     ];
-    let cluster = Cluster::up_in(
+    let cluster = Cluster::up_with_env(
         &variables,
         &["--metadata", "1", "--data", "3", "--validators", "4"],
     );
@@ -141,7 +141,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
 
     assert!(put(collector.address()).status.success());
     wait_until("the trace is whole", LONG, || {
-        has_whole_put(&collector.spans())
+        has_complete_put_trace(&collector.spans())
     });
 
     for (name, value) in [
@@ -160,7 +160,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
         );
     }
 
-    let mut secrets = secrets(&cluster.folder());
+    let mut secrets = secrets(&cluster.devnet_dir());
     assert!(
         secrets.len() > 15,
         "keys of nodes, of disks, of validators and of users: {}",
@@ -174,7 +174,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
         "planted-in-the-environment".into(),
     ]);
 
-    for (place, text) in told(&cluster, &collector) {
+    for (place, text) in collect_diagnostics(&cluster, &collector) {
         if place == "the bundle" {
             let parts = [
                 "/log.txt",
@@ -207,13 +207,13 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
         "metadata-1",
         &format!("traces.collector={}", second.address()),
     ]);
-    let is_there = |name: &str| {
+    let has_span = |name: &str| {
         second
             .spans()
             .iter()
             .any(|s| s.process == "metadata-1" && s.name == name)
     };
-    wait_until("a challenge is traced", LONG, || is_there("challenge"));
+    wait_until("a challenge is traced", LONG, || has_span("challenge"));
     cluster
         .fails(&["node", "set", "metadata-1", "traces.share=2"])
         .expect(1, "bad_request");
@@ -253,14 +253,15 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     let request =
         serde_json::from_str::<Value>(&refused.stderr).unwrap()["error"]["request"].clone();
     let lines = || -> Vec<Value> {
-        let text = std::fs::read_to_string(cluster.folder().join("logs/metadata-1.log")).unwrap();
+        let text =
+            std::fs::read_to_string(cluster.devnet_dir().join("logs/metadata-1.log")).unwrap();
         text.lines()
             .filter_map(|line| serde_json::from_str(line).ok())
             .collect()
     };
-    let names = |line: &Value| !request.is_null() && line["request"] == request;
+    let has_request_id = |line: &Value| !request.is_null() && line["request"] == request;
     wait_until("the log has the request", LONG, || {
-        lines().iter().any(names)
+        lines().iter().any(has_request_id)
     });
     lines()
         .iter()
@@ -275,18 +276,21 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
 
     // A collector that accepts the nodes' connections and never responds does not block commands
     // either.
-    let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let setting = format!("traces.collector=http://{}", mute.local_addr().unwrap());
+    let silent_collector = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let setting = format!(
+        "traces.collector=http://{}",
+        silent_collector.local_addr().unwrap()
+    );
     cluster
         .nodes()
         .iter()
         .for_each(|node| drop(cluster.run(&["node", "set", node, &setting])));
     assert!((0..5).all(|_| put(collector.address()).status.success()));
 
-    metrics_can_be_closed_by_tls_and_a_token(&cluster);
+    check_metrics_behind_tls_and_token(&cluster);
 }
 
-fn metrics_can_be_closed_by_tls_and_a_token(cluster: &Cluster) {
+fn check_metrics_behind_tls_and_token(cluster: &Cluster) {
     const TOKEN: &str = "planted-in-a-file";
     let address: std::net::SocketAddr = cluster.ops("data-1").parse().unwrap();
     let certified = rcgen::generate_simple_self_signed(vec![address.ip().to_string()]).unwrap();

@@ -27,13 +27,13 @@ struct Node {
 }
 
 /// A cluster whose configuration files use only host names, never IP addresses.
-struct Named {
-    folder: TempDir,
+struct HostnameCluster {
+    directory: TempDir,
     bridge: Bridge,
     nodes: BTreeMap<&'static str, Node>,
 }
 
-impl Named {
+impl HostnameCluster {
     fn up() -> Self {
         let node = |(name, machine)| {
             (
@@ -48,12 +48,12 @@ impl Named {
         let nodes: BTreeMap<_, _> = MEMBERS.into_iter().chain(DATA).zip(1..).map(node).collect();
         let [founders @ .., joiner] = DATA;
         let mut this = Self {
-            folder: tempfile::tempdir().unwrap(),
+            directory: tempfile::tempdir().unwrap(),
             bridge: Bridge::up(nodes.len()),
             nodes,
         };
 
-        let net = this.net().display().to_string();
+        let net = this.cluster_directory().display().to_string();
         let mut args = vec!["cluster".to_string(), "init".into(), "--dir".into(), net];
         args.extend(
             MEMBERS
@@ -65,20 +65,20 @@ impl Named {
                 .iter()
                 .flat_map(|name| ["--data".into(), format!("{}@{name}", address(name))]),
         );
-        let made = wmall(&args.iter().map(String::as_str).collect::<Vec<_>>());
+        let output = wmall(&args.iter().map(String::as_str).collect::<Vec<_>>());
         assert!(
-            made.status.success(),
+            output.status.success(),
             "{}",
-            String::from_utf8_lossy(&made.stderr)
+            String::from_utf8_lossy(&output.stderr)
         );
 
         this.write_hosts("");
         for name in MEMBERS.iter().chain(&founders) {
-            let made = this.run(&["--config", &this.config_of(name), role_of(name), "init"]);
+            let output = this.run(&["--config", &this.config_of(name), role_of(name), "init"]);
             assert!(
-                made.status.success(),
+                output.status.success(),
                 "{}",
-                String::from_utf8_lossy(&made.stderr)
+                String::from_utf8_lossy(&output.stderr)
             );
         }
 
@@ -87,26 +87,31 @@ impl Named {
             .chain(&founders)
             .for_each(|name| this.start(name));
         this.join(joiner);
-        this.wait_up();
-        this.command(&["pool", "create", "3x", "--scheme", "3x", "--pgs", "64"]);
+        this.wait_for_data_nodes();
+        this.run_client(&["pool", "create", "3x", "--scheme", "3x", "--pgs", "64"]);
         this
     }
 
     /// Adds a data node with a join token, which also contains host names.
     fn join(&mut self, name: &'static str) {
-        let made = self.command(&["node", "token", "create", "--role", "data"]);
-        let home = self.net().join("nodes").join(name).display().to_string();
+        let token_output = self.run_client(&["node", "token", "create", "--role", "data"]);
+        let home = self
+            .cluster_directory()
+            .join("nodes")
+            .join(name)
+            .display()
+            .to_string();
         let listen = format!("[::]:{PORT}");
         let advertise = format!("{name}.wmall.test:{PORT}");
         let init = [
             "data-node",
             "init",
             "--join",
-            made.lines().last().unwrap(),
+            token_output.lines().last().unwrap(),
             "--dir",
             &home,
         ];
-        let own = [
+        let node_options = [
             "--name",
             name,
             "--zone",
@@ -118,7 +123,10 @@ impl Named {
         ];
 
         let joined = self
-            .process(Some(self.nodes[name].machine), &[&init[..], &own].concat())
+            .build_command(
+                Some(self.nodes[name].machine),
+                &[&init[..], &node_options].concat(),
+            )
             .output()
             .unwrap();
         assert!(
@@ -129,12 +137,12 @@ impl Named {
         self.start(name);
     }
 
-    fn net(&self) -> PathBuf {
-        self.folder.path().join("net")
+    fn cluster_directory(&self) -> PathBuf {
+        self.directory.path().join("net")
     }
 
     fn config_of(&self, name: &str) -> String {
-        self.net()
+        self.cluster_directory()
             .join("nodes")
             .join(name)
             .join(format!("{}.toml", role_of(name)))
@@ -155,32 +163,36 @@ impl Named {
         let lines: String = self.nodes.iter().map(line).collect();
         // Overwrite in place, because the file is bind-mounted in every process.
         std::fs::write(
-            self.folder.path().join("hosts"),
+            self.directory.path().join("hosts"),
             format!("127.0.0.1 localhost\n{first}{lines}"),
         )
         .unwrap();
     }
 
     /// Builds a `wmall` command that uses the test's hosts file, on a simulated machine or on this one.
-    fn process(&self, machine: Option<usize>, args: &[&str]) -> Command {
+    fn build_command(&self, machine: Option<usize>, args: &[&str]) -> Command {
         let mut command = machine.map_or_else(
             || Command::new("unshare"),
             |on| self.bridge.command(on, "unshare"),
         );
         command
             .args(["--mount", "sh", "-c", WITH_HOSTS])
-            .arg(self.folder.path().join("hosts"));
+            .arg(self.directory.path().join("hosts"));
         command.arg(binary()).args(args).stdin(Stdio::null());
         command
     }
 
     fn run(&self, args: &[&str]) -> Output {
-        self.process(None, args).output().unwrap()
+        self.build_command(None, args).output().unwrap()
     }
 
     /// Runs a client command that must succeed, and returns its trimmed output.
-    fn command(&self, args: &[&str]) -> String {
-        let config = self.net().join("client.toml").display().to_string();
+    fn run_client(&self, args: &[&str]) -> String {
+        let config = self
+            .cluster_directory()
+            .join("client.toml")
+            .display()
+            .to_string();
         let output = self.run(&[&["--config", &config, "-q", "--timeout", "30s"], args].concat());
         assert!(
             output.status.success(),
@@ -191,7 +203,11 @@ impl Named {
     }
 
     fn status(&self) -> Option<Value> {
-        let config = self.net().join("client.toml").display().to_string();
+        let config = self
+            .cluster_directory()
+            .join("client.toml")
+            .display()
+            .to_string();
         let output = self.run(&[
             "--config",
             &config,
@@ -206,7 +222,7 @@ impl Named {
     }
 
     fn start(&mut self, name: &'static str) {
-        let log = self.folder.path().join(format!("{name}.log"));
+        let log = self.directory.path().join(format!("{name}.log"));
         let log = std::fs::File::options()
             .create(true)
             .append(true)
@@ -214,7 +230,7 @@ impl Named {
             .unwrap();
 
         let config = self.config_of(name);
-        let mut command = self.process(
+        let mut command = self.build_command(
             Some(self.nodes[name].machine),
             &["--config", &config, role_of(name), "run"],
         );
@@ -250,7 +266,7 @@ impl Named {
     }
 
     /// Kills and restarts each leader until `name` is elected.
-    fn have_lead(&mut self, name: &str) {
+    fn make_leader(&mut self, name: &str) {
         let deadline = Instant::now() + LONG * 2;
         while let Some(other) = Some(self.leader()).filter(|other| other != name) {
             assert!(Instant::now() < deadline, "{name} never leads");
@@ -263,14 +279,20 @@ impl Named {
             });
             self.start(other);
         }
-        self.wait_up();
+        self.wait_for_data_nodes();
     }
 
     /// Replaces a member with a new one of the same name, with Raft ID `new` and a different address.
-    fn replace_member(&mut self, name: &'static str, (old, new): (u64, u64), host: usize) {
+    fn replace_member(&mut self, name: &'static str, old: u64, new: u64, host: usize) {
         self.kill(name);
-        self.command(&["meta", "member", "rm", &old.to_string()]);
-        std::fs::remove_dir_all(self.net().join("nodes").join(name).join("data")).unwrap();
+        self.run_client(&["meta", "member", "rm", &old.to_string()]);
+        std::fs::remove_dir_all(
+            self.cluster_directory()
+                .join("nodes")
+                .join(name)
+                .join("data"),
+        )
+        .unwrap();
         self.renumber(name, host);
 
         let path = self.config_of(name);
@@ -291,14 +313,14 @@ impl Named {
         config["listen"] = format!("[::]:{}", PORT + 50).into();
         std::fs::write(&path, config.to_string()).unwrap();
 
-        let made = self.run(&["--config", &path, role_of(name), "init"]);
+        let output = self.run(&["--config", &path, role_of(name), "init"]);
         assert!(
-            made.status.success(),
+            output.status.success(),
             "{}",
-            String::from_utf8_lossy(&made.stderr)
+            String::from_utf8_lossy(&output.stderr)
         );
         self.start(name);
-        self.command(&[
+        self.run_client(&[
             "meta",
             "member",
             "add",
@@ -308,7 +330,7 @@ impl Named {
         ]);
     }
 
-    fn wait_up(&self) {
+    fn wait_for_data_nodes(&self) {
         wait_until("every data node answers", LONG, || {
             let up = |n: &&Value| {
                 n["state"] == "up" && n["silent_ms"].as_u64().is_some_and(|ms| ms < 2500)
@@ -320,19 +342,19 @@ impl Named {
     }
 
     /// Puts a file with `--ack all` and reads it back.
-    fn works(&self, seed: u64) {
-        let file = self.folder.path().join("in");
+    fn assert_round_trip(&self, seed: u64) {
+        let file = self.directory.path().join("in");
         let content = bytes(seed, 300_000);
         std::fs::write(&file, &content).unwrap();
-        let cid = self.command(&["put", "--ack", "all", &file.display().to_string()]);
+        let cid = self.run_client(&["put", "--ack", "all", &file.display().to_string()]);
 
-        let out = self.folder.path().join("out").display().to_string();
-        self.command(&["get", &cid, "-O", &out]);
+        let out = self.directory.path().join("out").display().to_string();
+        self.run_client(&["get", &cid, "-O", &out]);
         assert!(std::fs::read(out).unwrap() == content);
     }
 }
 
-impl Drop for Named {
+impl Drop for HostnameCluster {
     fn drop(&mut self) {
         for node in self.nodes.values_mut() {
             if let Some(mut child) = node.process.take() {
@@ -358,27 +380,27 @@ fn leader(status: &Value) -> Option<String> {
 
 #[test]
 #[ignore = "test-all: needs root"]
-fn names_lead_to_nodes_wherever_they_are_by_now() {
+fn host_names_follow_address_changes() {
     if !wmall_tests::power::is_root() {
         return;
     }
 
-    let mut cluster = Named::up();
-    cluster.works(1);
+    let mut cluster = HostnameCluster::up();
+    cluster.assert_round_trip(1);
 
     // A running data node and a running member switch address family. Then that member becomes the leader.
     for (name, host) in [("data-2", 52), ("metadata-2", 41)] {
         cluster.renumber(name, host);
-        cluster.wait_up();
-        cluster.works(host as u64);
+        cluster.wait_for_data_nodes();
+        cluster.assert_round_trip(host as u64);
     }
-    cluster.have_lead("metadata-2");
-    cluster.works(3);
+    cluster.make_leader("metadata-2");
+    cluster.assert_round_trip(3);
 
     // A replacement member at a new address becomes the leader. Clients find it despite stale configurations.
-    cluster.replace_member("metadata-3", (3, 4), 43);
-    cluster.have_lead("metadata-3");
-    cluster.works(5);
+    cluster.replace_member("metadata-3", 3, 4, 43);
+    cluster.make_leader("metadata-3");
+    cluster.assert_round_trip(5);
 
     // Renumber all nodes while the whole cluster is down.
     let all: Vec<&'static str> = MEMBERS.into_iter().chain(DATA).collect();
@@ -387,9 +409,9 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
         .enumerate()
         .for_each(|(i, name)| cluster.renumber(name, 100 + i));
     all.iter().for_each(|name| cluster.start(name));
-    cluster.wait_up();
-    cluster.works(4);
-    let log = std::fs::read_to_string(cluster.folder.path().join("data-1.log")).unwrap();
+    cluster.wait_for_data_nodes();
+    cluster.assert_round_trip(4);
+    let log = std::fs::read_to_string(cluster.directory.path().join("data-1.log")).unwrap();
     assert!(
         log.contains("does not match the cluster's member list"),
         "its file has the old port: {log}"
@@ -398,11 +420,19 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     // Each name also resolves to a dead address, which is tried first.
     let dead = |name: &&'static str| format!("{} {name}.wmall.test\n", cluster.bridge.v6(200));
     cluster.write_hosts(&all.iter().map(dead).collect::<String>());
-    cluster.works(5);
+    cluster.assert_round_trip(5);
 
     // The names no longer resolve.
-    std::fs::write(cluster.folder.path().join("hosts"), "127.0.0.1 localhost\n").unwrap();
-    let config = cluster.net().join("client.toml").display().to_string();
+    std::fs::write(
+        cluster.directory.path().join("hosts"),
+        "127.0.0.1 localhost\n",
+    )
+    .unwrap();
+    let config = cluster
+        .cluster_directory()
+        .join("client.toml")
+        .display()
+        .to_string();
     let begun = Instant::now();
     let lost = cluster.run(&["--config", &config, "-q", "--timeout", "5s", "status"]);
     let told = String::from_utf8_lossy(&lost.stderr).into_owned();
@@ -414,7 +444,7 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
 }
 
 /// Rewrites the configuration files of these nodes, which must be stopped.
-fn rewrite(cluster: &Cluster, nodes: &[&str], change: impl Fn(String) -> String) {
+fn rewrite_configs(cluster: &Cluster, nodes: &[&str], change: impl Fn(String) -> String) {
     for node in nodes {
         let path = cluster.node_config(node);
         std::fs::write(&path, change(std::fs::read_to_string(&path).unwrap())).unwrap();
@@ -437,7 +467,7 @@ fn address_of(cluster: &Cluster, member: &str) -> String {
 /// configuration files are correct.
 #[test]
 #[ignore = "test-all: needs root"]
-fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
+fn renumbered_cluster_restarts_from_config_files() {
     if !wmall_tests::power::is_root() {
         return;
     }
@@ -465,7 +495,7 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
             .enumerate()
             .fold(marked, |text, (i, to)| text.replace(&format!("<{i}>"), to))
     };
-    rewrite(&cluster, &all, renumber);
+    rewrite_configs(&cluster, &all, renumber);
     let client = std::fs::read_to_string(cluster.config()).unwrap();
     std::fs::write(cluster.config(), renumber(client.clone())).unwrap();
     all.iter()
@@ -481,7 +511,7 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
                 .all(|(member, now)| address_of(&cluster, member) == *now)
         },
     );
-    let log = std::fs::read_to_string(cluster.folder().join("logs/metadata-1.log")).unwrap();
+    let log = std::fs::read_to_string(cluster.devnet_dir().join("logs/metadata-1.log")).unwrap();
     assert!(log.contains("differs from the Raft membership"));
 
     files
@@ -490,8 +520,8 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
     cluster.put(&cluster.write("in", &bytes(5, 300_000)), &["--ack", "all"]);
 
     // One correct member address in the client configuration is enough, whichever member leads.
-    let one = client.replace(&before[0], &after[0]);
-    std::fs::write(cluster.config(), one).unwrap();
+    let partly_updated = client.replace(&before[0], &after[0]);
+    std::fs::write(cluster.config(), partly_updated).unwrap();
     files
         .iter()
         .for_each(|(cid, content)| cluster.assert_content(cid, content));

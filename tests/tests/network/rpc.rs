@@ -24,13 +24,13 @@ use wmall_transport::{Endpoint, Identity, Issuer, Target};
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Fixture {
-    _folder: tempfile::TempDir,
+    _directory: tempfile::TempDir,
     cluster: InProcess,
     store: Client,
 }
 
 async fn fixture() -> Fixture {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut options = UpOptions {
         metadata: 1,
         data: 3,
@@ -39,12 +39,12 @@ async fn fixture() -> Fixture {
     // These tests read pieces that belong to no file, for which there are no grants.
     options.settings.first_feature_level = Some(wmall_proto::release::GRANTS - 1);
 
-    let cluster = InProcess::up(&folder.path().join("net"), &options)
+    let cluster = InProcess::up(&directory.path().join("net"), &options)
         .await
         .unwrap();
     let store = cluster.connect().await.unwrap();
     Fixture {
-        _folder: folder,
+        _directory: directory,
         cluster,
         store,
     }
@@ -52,8 +52,8 @@ async fn fixture() -> Fixture {
 
 impl Fixture {
     fn endpoint(&self, identity: &str) -> Endpoint {
-        let folder = self.cluster.layout().root().join(identity);
-        Endpoint::client(&Identity::load(&folder).unwrap()).unwrap()
+        let directory = self.cluster.layout().root().join(identity);
+        Endpoint::client(&Identity::load(&directory).unwrap()).unwrap()
     }
 
     /// Returns the node in slot 0 of a chunk's replica set, and the replica set's version.
@@ -81,7 +81,7 @@ fn put_request(chunk: ChunkId, length: u32, row_version: u64) -> PutRequest {
 }
 
 /// Returns a request for a chunk's whole piece, from any disk of the node.
-fn whole(chunk: ChunkId) -> ReadRequest {
+fn whole_piece_request(chunk: ChunkId) -> ReadRequest {
     ReadRequest {
         pool: PoolId(1),
         chunk,
@@ -107,7 +107,7 @@ async fn put(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn data_nodes_take_only_what_is_what_it_says() {
+async fn data_node_rejects_invalid_puts() {
     let fixture = fixture().await;
     let client = fixture.endpoint("identities/client");
     let content = b"some bytes of a block".repeat(100);
@@ -170,14 +170,14 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     .await;
     assert_eq!(code(huge), Err(ErrorCode::OutOfBounds));
 
-    let mut elsewhere = put_request(chunk, length, version);
-    elsewhere.slot = 1;
+    let mut wrong_slot = put_request(chunk, length, version);
+    wrong_slot.slot = 1;
     assert_eq!(
-        code(put(&client, &target, elsewhere, &content).await),
+        code(put(&client, &target, wrong_slot, &content).await),
         Err(ErrorCode::StaleRow)
     );
 
-    let read = DataRequest::ReadPiece(whole(chunk)).into();
+    let read = DataRequest::ReadPiece(whole_piece_request(chunk)).into();
     let refused = client.call(&target, &read, TIMEOUT).await;
     assert_eq!(
         code(refused),
@@ -185,19 +185,19 @@ async fn data_nodes_take_only_what_is_what_it_says() {
         "nothing was kept of all that"
     );
 
-    let right = put(
+    let valid = put(
         &client,
         &target,
         put_request(chunk, length, version),
         &content,
     )
     .await;
-    assert!(matches!(right, Ok(Response::Put(outcome)) if outcome.receipts.len() == 1));
+    assert!(matches!(valid, Ok(Response::Put(outcome)) if outcome.receipts.len() == 1));
 
     let read = ReadRequest {
         offset: length + 1,
         length: 1,
-        ..whole(chunk)
+        ..whole_piece_request(chunk)
     };
     let beyond = client
         .call(&target, &DataRequest::ReadPiece(read).into(), TIMEOUT)
@@ -211,7 +211,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
 /// piece, corruption on the named disk would go unnoticed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn a_piece_is_asked_of_one_disk() {
+async fn piece_is_served_only_from_named_disk() {
     let fixture = fixture().await;
     let content = b"on one disk and no other".repeat(100);
     let options = PutOptions {
@@ -247,7 +247,7 @@ async fn a_piece_is_asked_of_one_disk() {
         };
         let read = ReadRequest {
             disk: Some(disk),
-            ..whole(chunk)
+            ..whole_piece_request(chunk)
         };
         [
             DataRequest::Attest(attest),
@@ -257,8 +257,8 @@ async fn a_piece_is_asked_of_one_disk() {
         .map(Request::from)
     };
 
-    let calls_of = calls(row.slots[0]);
-    let [attest, check, read] = calls_of
+    let own_disk_calls = calls(row.slots[0]);
+    let [attest, check, read] = own_disk_calls
         .each_ref()
         .map(|call| client.call(&target, call, TIMEOUT));
     let Ok(Response::Attested(signed)) = attest.await else {
@@ -275,8 +275,8 @@ async fn a_piece_is_asked_of_one_disk() {
     ));
     assert!(matches!(read.await, Ok(Response::Piece { .. })));
 
-    let calls_of = calls(row.slots[1]);
-    let [attest, check, read] = calls_of
+    let foreign_disk_calls = calls(row.slots[1]);
+    let [attest, check, read] = foreign_disk_calls
         .each_ref()
         .map(|call| client.call(&target, call, TIMEOUT));
     assert_eq!(attest.await.map_err(|e| e.code), Err(ErrorCode::NotFound));
@@ -291,7 +291,7 @@ async fn a_piece_is_asked_of_one_disk() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
+async fn forged_shards_are_rejected() {
     let fixture = fixture().await;
     let name = "rs".parse().unwrap();
     let scheme = "rs:2+1".parse().unwrap();
@@ -351,12 +351,12 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
         Err(ErrorCode::BadReceipt)
     );
 
-    let odd = shard.map(|s| wmall_proto::chunk::Shard {
+    let wrong_length = shard.map(|s| wmall_proto::chunk::Shard {
         chunk_length: s.chunk_length + 9,
         ..s
     });
     assert_eq!(
-        code(put(&data, &target, request(odd), &forged).await),
+        code(put(&data, &target, request(wrong_length), &forged).await),
         Err(ErrorCode::BadRequest)
     );
 
@@ -373,7 +373,7 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
 /// its log index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
+async fn listing_from_another_epoch_closes_no_tickets() {
     let fixture = fixture().await;
     let topology = fixture.store.topology();
     let disk = topology.disks.values().next().unwrap();
@@ -381,11 +381,11 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
     let issuer = Issuer::load(&root.join("ca")).unwrap();
 
     // Act as the node that owns the disk.
-    let folder = root.join("listing");
+    let directory = root.join("listing");
     issuer
-        .issue(&folder, Role::Data, &disk.node, Duration::from_secs(600))
+        .issue(&directory, Role::Data, &disk.node, Duration::from_secs(600))
         .unwrap();
-    let endpoint = Endpoint::client(&Identity::load(&folder).unwrap()).unwrap();
+    let endpoint = Endpoint::client(&Identity::load(&directory).unwrap()).unwrap();
     let client = ClientConfig::load(&fixture.cluster.layout().client()).unwrap();
     let metadata = &client.metadata[0];
     let target = Target {
@@ -434,9 +434,9 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
 /// Consecutive releases run side by side, so the wire format must stay stable. New requests, responses and
 /// error codes are appended to their enums, and a new field requires a new protocol version.
 #[test]
-fn the_bytes_of_calls_and_answers_stay_as_they_are() {
+fn rpc_wire_format_is_stable() {
     let mut lines = String::new();
-    for request in calls::one_of_each(1_700_000_000_000) {
+    for request in calls::sample_requests(1_700_000_000_000) {
         let bytes = codec::encode(&request);
         let kind = request.kind();
         assert_eq!(bytes[..4], (kind as u32).to_le_bytes(), "{request:?}");
@@ -444,7 +444,7 @@ fn the_bytes_of_calls_and_answers_stay_as_they_are() {
         assert_eq!(codec::decode::<Request>(&bytes), Ok(request));
     }
 
-    for answer in calls::an_answer_of_each() {
+    for answer in calls::sample_responses() {
         let bytes = codec::encode(&answer);
         let name = format!("{answer:?}");
         let name = name
@@ -464,7 +464,7 @@ fn the_bytes_of_calls_and_answers_stay_as_they_are() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
+async fn every_call_follows_the_role_permission_table() {
     let fixture = fixture().await;
     let root = fixture.cluster.layout().root().to_path_buf();
     let issuer = Issuer::load(&root.join("ca")).unwrap();
@@ -483,15 +483,15 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
 
     for &role in Role::EVERY {
         // Use a new name, to test what any principal with this role may do, not what a particular node may.
-        let folder = root.join(format!("matrix-{role}"));
+        let directory = root.join(format!("matrix-{role}"));
         let name = NodeName::new("matrix").unwrap();
         issuer
-            .issue(&folder, role, &name, Duration::from_secs(600))
+            .issue(&directory, role, &name, Duration::from_secs(600))
             .unwrap();
-        let endpoint = Endpoint::client(&Identity::load(&folder).unwrap()).unwrap();
+        let endpoint = Endpoint::client(&Identity::load(&directory).unwrap()).unwrap();
 
         for target in &nodes {
-            for request in calls::one_of_each(wmall_runtime::clock::now_ms()) {
+            for request in calls::sample_requests(wmall_runtime::clock::now_ms()) {
                 let answer = endpoint.call(target, &request, TIMEOUT).await;
                 let by_role =
                     |e: &RpcError| e.code == ErrorCode::Denied && e.reason.contains("may not call");
@@ -548,16 +548,16 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
 /// A hostile data node with a valid certificate registers arbitrary disks, weights and zones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() {
+async fn hostile_registrations_are_bounded() {
     let fixture = fixture().await;
     let root = fixture.cluster.layout().root().to_path_buf();
     let issuer = Issuer::load(&root.join("ca")).unwrap();
     let name = NodeName::new("hostile").unwrap();
-    let folder = root.join("hostile");
+    let directory = root.join("hostile");
     issuer
-        .issue(&folder, Role::Data, &name, Duration::from_secs(600))
+        .issue(&directory, Role::Data, &name, Duration::from_secs(600))
         .unwrap();
-    let endpoint = Endpoint::client(&Identity::load(&folder).unwrap()).unwrap();
+    let endpoint = Endpoint::client(&Identity::load(&directory).unwrap()).unwrap();
     let client = ClientConfig::load(&fixture.cluster.layout().client()).unwrap();
     let metadata = &client.metadata[0];
     let leader = Target {
@@ -675,7 +675,7 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn a_dropped_put_leaves_no_file_and_the_next_one_goes_well() {
+async fn dropped_put_leaves_no_file_and_retry_succeeds() {
     let fixture = fixture().await;
     let content = wmall_tests::bytes(8, 30 << 20);
     for ms in [1, 5, 20, 60] {

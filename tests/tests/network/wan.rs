@@ -4,15 +4,15 @@
 use std::io::Write;
 use std::process::Stdio;
 
-use wmall_tests::reader::Reader;
+use wmall_tests::reader::DashboardClient;
 use wmall_tests::sites::{LIMIT, OFFICE, Sites};
-use wmall_tests::wan::{Quality, at};
+use wmall_tests::wan::{LinkQuality, at};
 use wmall_tests::{bytes, skip, wait_until};
 
 const MIB: usize = 1 << 20;
 
 /// Starts the sites on a simulated network, or returns `None` if the test must be skipped.
-fn up(quality: Quality) -> Option<Sites> {
+fn start_sites(quality: LinkQuality) -> Option<Sites> {
     let can_run =
         rustix::process::geteuid().is_root() && std::path::Path::new("/dev/net/tun").exists();
     skip::unless(
@@ -40,7 +40,7 @@ fn assert_writes_and_reads(sites: &Sites, site: usize) {
 }
 
 /// Returns the traffic between the sites during `work`, as a multiple of `length`.
-fn copies(sites: &Sites, length: usize, work: impl FnOnce()) -> f64 {
+fn traffic_ratio(sites: &Sites, length: usize, work: impl FnOnce()) -> f64 {
     let before = sites.wan.sent_bytes();
     work();
     (sites.wan.sent_bytes() - before) as f64 / length as f64
@@ -67,8 +67,8 @@ fn wait_finding(sites: &Sites, site: usize, code: &str, text: &str) {
 
 #[test]
 #[ignore = "test-all: needs root"]
-fn store_gateway_and_chain_work_on_the_worst_supported_network() {
-    let Some(sites) = up(Quality::WORST) else {
+fn store_gateway_and_chain_work_on_worst_network() {
+    let Some(sites) = start_sites(LinkQuality::WORST) else {
         return;
     };
     let [_, follower, _] = sites.leader_and_followers();
@@ -85,12 +85,12 @@ fn store_gateway_and_chain_work_on_the_worst_supported_network() {
     sites.wait_repaired(follower);
 
     assert!(
-        copies(&sites, content.len(), || assert_reads(
+        traffic_ratio(&sites, content.len(), || assert_reads(
             &sites, follower, "large", &content
         )) < 0.25
     );
     assert!(
-        copies(&sites, content.len(), || assert_reads(
+        traffic_ratio(&sites, content.len(), || assert_reads(
             &sites, OFFICE, "large", &content
         )) < 1.9
     );
@@ -105,8 +105,8 @@ fn store_gateway_and_chain_work_on_the_worst_supported_network() {
 
 #[test]
 #[ignore = "test-all: needs root"]
-fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
-    let Some(sites) = up(Quality::CITIES) else {
+fn broken_link_to_leader_is_bypassed_and_reported() {
+    let Some(sites) = start_sites(LinkQuality::CITIES) else {
         return;
     };
     sites.start_chain();
@@ -143,7 +143,7 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
         .lines()
         .find(|link| link.contains(&format!(":808{cut}/")))
         .unwrap();
-    let dashboard = at(cut, || Reader::sign_in(link));
+    let dashboard = at(cut, || DashboardClient::sign_in(link));
     wait_until("the site's dashboard names the link", LIMIT, || {
         at(cut, || dashboard.get("/").1).contains(&pair("metadata"))
     });
@@ -198,11 +198,11 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
 
 #[test]
 #[ignore = "test-all: needs root"]
-fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
-    let Some(sites) = up(Quality {
+fn worst_network_survives_large_commit_and_site_loss() {
+    let Some(sites) = start_sites(LinkQuality {
         mbit: 1000.0,
         loss: 0.0,
-        ..Quality::WORST
+        ..LinkQuality::WORST
     }) else {
         return;
     };
@@ -217,7 +217,7 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
         .write_all(&bytes(2, 4000 << 16))
         .unwrap();
 
-    sites.wan.set(Quality::WORST);
+    sites.wan.set(LinkQuality::WORST);
     assert!(put.wait().unwrap().success());
     assert_eq!(sites.leader_and_followers(), roles);
 
@@ -245,7 +245,7 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
         status["final_height"].as_u64() >= Some(height)
     });
     assert!(
-        copies(&sites, content.len(), || assert_reads(
+        traffic_ratio(&sites, content.len(), || assert_reads(
             &sites, leader, "large", &content
         )) < 0.25
     );
@@ -254,9 +254,9 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
 #[test]
 #[ignore = "test-all: needs root"]
 fn reads_are_current_after_each_partition() {
-    let Some(sites) = up(Quality {
+    let Some(sites) = start_sites(LinkQuality {
         loss: 0.01,
-        ..Quality::CITIES
+        ..LinkQuality::CITIES
     }) else {
         return;
     };
@@ -291,8 +291,8 @@ fn reads_are_current_after_each_partition() {
 
 #[test]
 #[ignore = "test-all: needs root"]
-fn health_warns_about_a_site_that_the_store_cannot_lose() {
-    let Some(sites) = up(Quality::CITIES) else {
+fn health_warns_about_critical_site() {
+    let Some(sites) = start_sites(LinkQuality::CITIES) else {
         return;
     };
     sites.run(1, "pool create single --scheme 1x");
@@ -301,9 +301,9 @@ fn health_warns_about_a_site_that_the_store_cannot_lose() {
 
 #[test]
 #[ignore = "test-all: needs root"]
-fn the_mailbox_works_on_the_worst_supported_network() {
+fn mailbox_works_on_worst_network() {
     const SENDERS: usize = 3;
-    let Some(sites) = up(Quality::WORST) else {
+    let Some(sites) = start_sites(LinkQuality::WORST) else {
         return;
     };
 

@@ -24,8 +24,8 @@ use wmall_transport::{Endpoint, Identity, Target};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-fn object(place: &str) -> (BucketName, ObjectName) {
-    let (bucket, name) = place.split_once('/').unwrap();
+fn parse_object_path(path: &str) -> (BucketName, ObjectName) {
+    let (bucket, name) = path.split_once('/').unwrap();
     (bucket.parse().unwrap(), name.parse().unwrap())
 }
 
@@ -33,9 +33,9 @@ fn content(n: usize) -> Vec<u8> {
     bytes(n as u64 + 1, 1000 + n * 37 % 9000)
 }
 
-fn to(place: &str) -> PutOptions {
+fn put_options(path: &str) -> PutOptions {
     PutOptions {
-        object: Some(object(place)),
+        object: Some(parse_object_path(path)),
         ..PutOptions::default()
     }
 }
@@ -60,7 +60,7 @@ async fn put_all(
 async fn get_all(client: &Client, places: &[String]) -> Vec<Result<Vec<u8>, ErrorCode>> {
     let sources = places
         .iter()
-        .map(|place| object(place))
+        .map(|place| parse_object_path(place))
         .map(|(bucket, name)| Source::Object(bucket, name));
     let read = async |download: Result<wmall_client::Download, wmall_client::ClientError>| {
         let mut content = Vec::new();
@@ -85,7 +85,7 @@ async fn round_trip(client: &Client, prefix: &str, numbers: std::ops::Range<usiz
     let files = places
         .iter()
         .zip(numbers.clone())
-        .map(|(place, n)| (to(place), content(n)))
+        .map(|(place, n)| (put_options(place), content(n)))
         .collect();
     assert_eq!(
         put_all(client, files)
@@ -105,7 +105,7 @@ async fn round_trip(client: &Client, prefix: &str, numbers: std::ops::Range<usiz
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
+async fn small_files_are_batched_and_fail_individually() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "4", "--feature-level", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     round_trip(&connect(&cluster.config()).await, "b/old-", 0..100).await;
@@ -175,18 +175,18 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
         3 => (
             PutOptions {
                 condition: Condition::Absent,
-                ..to("b/new-100")
+                ..put_options("b/new-100")
             },
             content(n),
         ),
-        5 => (to(&format!("readable/{n}")), content(n)),
-        7 => (to(&format!("few/{n}")), content(n)),
+        5 => (put_options(&format!("readable/{n}")), content(n)),
+        7 => (put_options(&format!("few/{n}")), content(n)),
         // The same chunk several times in one batch, an empty file, and one that is too large for a batch.
         8 => (
-            to(&format!("b/mixed-{n}")),
+            put_options(&format!("b/mixed-{n}")),
             [content(0), Vec::new(), bytes(8, MAX_PIECE_BYTES + 1)][n % 3].clone(),
         ),
-        _ => (to(&format!("b/mixed-{n}")), content(n)),
+        _ => (put_options(&format!("b/mixed-{n}")), content(n)),
     };
 
     let results = put_all(&client, (0..200).map(file).collect()).await;
@@ -222,14 +222,14 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
 }
 
 /// Sends RPCs directly, including invalid requests that the SDK never sends.
-struct Raw {
+struct RawClient {
     client: Client,
     endpoint: Endpoint,
     leader: Target,
     data: Target,
 }
 
-impl Raw {
+impl RawClient {
     async fn call(
         &self,
         request: impl Into<Request>,
@@ -250,7 +250,7 @@ impl Raw {
             .map_err(|e| e.code)
     }
 
-    fn put(&self, content: &[u8]) -> PutRequest {
+    fn put_request(&self, content: &[u8]) -> PutRequest {
         let topology = self.client.topology();
         let chunk = ChunkId::of(content);
         let pool = PoolId(1);
@@ -279,7 +279,7 @@ impl Raw {
     }
 }
 
-fn codes<T>(results: &[Result<T, RpcError>]) -> Vec<Option<ErrorCode>> {
+fn error_codes<T>(results: &[Result<T, RpcError>]) -> Vec<Option<ErrorCode>> {
     results
         .iter()
         .map(|result| result.as_ref().err().map(|e| e.code))
@@ -298,7 +298,7 @@ async fn nodes_check_every_item_and_every_limit() {
     let endpoint = Endpoint::client(&Identity::load(&config.identity_dir).unwrap()).unwrap();
     let leader = Target::metadata(&member.name, &member.address);
     let data = Target::data(&node.name, &node.address);
-    let raw = Raw {
+    let raw = RawClient {
         client,
         endpoint,
         leader,
@@ -308,8 +308,8 @@ async fn nodes_check_every_item_and_every_limit() {
     chunks_are_checked(&raw).await;
     retried_writes_take_effect_once(&raw).await;
 
-    let put = raw.put(b"x");
-    let large = raw.put(&bytes(1, MAX_PIECE_BYTES));
+    let put = raw.put_request(b"x");
+    let large = raw.put_request(&bytes(1, MAX_PIECE_BYTES));
     let read = ReadRequest {
         pool: put.pool,
         chunk: put.chunk,
@@ -336,7 +336,7 @@ async fn nodes_check_every_item_and_every_limit() {
         .into(),
         DataRequest::ReadBatch(vec![read; MAX_DATA_ITEMS + 1]).into(),
         MetadataRequest::WriteBatch(vec![write; MAX_METADATA_ITEMS + 1]).into(),
-        MetadataRequest::Resolve(vec![object("b/x"); MAX_METADATA_ITEMS + 1]).into(),
+        MetadataRequest::Resolve(vec![parse_object_path("b/x"); MAX_METADATA_ITEMS + 1]).into(),
     ] {
         assert_eq!(
             raw.call(request, Vec::new()).await,
@@ -353,7 +353,7 @@ async fn nodes_check_every_item_and_every_limit() {
     }
 }
 
-async fn chunks_are_checked(raw: &Raw) {
+async fn chunks_are_checked(raw: &RawClient) {
     let contents = [
         content(1),
         content(2),
@@ -361,7 +361,7 @@ async fn chunks_are_checked(raw: &Raw) {
         bytes(4, MAX_PIECE_BYTES + 1),
         content(5),
     ];
-    let mut puts = contents.each_ref().map(|content| raw.put(content));
+    let mut puts = contents.each_ref().map(|content| raw.put_request(content));
 
     // Item 1 is corrupted, item 2 has the wrong replica set version, and item 3 is too large.
     puts[2].row_version += 1;
@@ -378,7 +378,10 @@ async fn chunks_are_checked(raw: &Raw) {
         ErrorCode::OutOfBounds,
     ]
     .map(Some);
-    assert_eq!(codes(&results), [&[None][..], &failed, &[None]].concat());
+    assert_eq!(
+        error_codes(&results),
+        [&[None][..], &failed, &[None]].concat()
+    );
     assert!(
         results
             .iter()
@@ -400,31 +403,37 @@ async fn chunks_are_checked(raw: &Raw) {
         panic!()
     };
     assert_eq!(
-        codes(&lengths),
+        error_codes(&lengths),
         [&[None][..], &[Some(ErrorCode::NotFound); 3], &[None]].concat()
     );
 
     // A claim yields a receipt only for a piece that is stored.
     assert!(matches!(
-        raw.call(DataRequest::ClaimPiece(raw.put(&contents[0])), Vec::new())
-            .await,
+        raw.call(
+            DataRequest::ClaimPiece(raw.put_request(&contents[0])),
+            Vec::new()
+        )
+        .await,
         Ok(Response::Put(_))
     ));
     assert_eq!(
-        raw.call(DataRequest::ClaimPiece(raw.put(&contents[1])), Vec::new())
-            .await,
+        raw.call(
+            DataRequest::ClaimPiece(raw.put_request(&contents[1])),
+            Vec::new()
+        )
+        .await,
         Err(ErrorCode::NotFound)
     );
 }
 
-async fn retried_writes_take_effect_once(raw: &Raw) {
+async fn retried_writes_take_effect_once(raw: &RawClient) {
     let put = async || {
         raw.client
-            .put(&mut &b"content"[..], &to("b/x"))
+            .put(&mut &b"content"[..], &put_options("b/x"))
             .await
             .unwrap()
     };
-    let (bucket, name) = object("b/x");
+    let (bucket, name) = parse_object_path("b/x");
     let command = NameCommand::Remove {
         bucket,
         name,
@@ -456,7 +465,7 @@ async fn retried_writes_take_effect_once(raw: &Raw) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn a_cancelled_call_does_not_use_up_the_timeout_of_the_next() {
+async fn cancelled_call_does_not_shorten_next_timeout() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "1"]);
     let config = ClientConfig {
         timeout_ms: 3000,

@@ -8,7 +8,7 @@ use serde_json::Value;
 use wmall_tests::{Cluster, bytes, wait_until};
 
 /// Starts a cluster with grace periods of seconds instead of a day. Every put must finish within the upload grace.
-fn quick() -> Cluster {
+fn cluster_with_short_grace() -> Cluster {
     let options = [
         "--data",
         "3",
@@ -27,7 +27,7 @@ fn manifest_bytes(chunks: u64) -> u64 {
     32 + 32 * chunks
 }
 
-fn pieces(status: &Value) -> Vec<u64> {
+fn pieces_per_node(status: &Value) -> Vec<u64> {
     let nodes = status["nodes"].as_array().unwrap();
     nodes
         .iter()
@@ -37,8 +37,8 @@ fn pieces(status: &Value) -> Vec<u64> {
 
 #[test]
 #[ignore = "test-all"]
-fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
-    let cluster = quick();
+fn removed_file_is_restorable_until_grace_ends() {
+    let cluster = cluster_with_short_grace();
     cluster.run(&["bucket", "create", "b"]);
     let one = bytes(1, 3_000_000);
     let two = bytes(2, 3_000_000);
@@ -71,7 +71,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     cluster.run(&["bucket", "set", "b", "--undelete", "1s"]);
     cluster.run(&["rm", "b/one"]);
     cluster.wait_status("the pieces are gone", Duration::from_secs(30), |s| {
-        s["trash"] == 0 && s["condemned_chunks"] == 0 && pieces(s) == [4, 4, 4]
+        s["trash"] == 0 && s["condemned_chunks"] == 0 && pieces_per_node(s) == [4, 4, 4]
     });
     cluster.fails(&["undelete", "b/one"]).expect(1, "not_found");
     cluster
@@ -100,7 +100,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     cluster.run(&["rm", "b/two", "--purge"]);
     cluster.run(&["bucket", "rm", "b"]);
     cluster.wait_status("nothing is left", Duration::from_secs(30), |s| {
-        pieces(s) == [0, 0, 0]
+        pieces_per_node(s) == [0, 0, 0]
     });
 
     // Put the file again right after its removal. It is complete, however far the deletion had progressed.
@@ -111,8 +111,8 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_bucket_s_rules_hold() {
-    let cluster = quick();
+fn bucket_enforces_retention_quotas_and_conditions() {
+    let cluster = cluster_with_short_grace();
     let file = cluster.write("in", &bytes(1, 100_000));
     let other = cluster.write("other", &bytes(2, 100_000));
     cluster.run(&[
@@ -222,8 +222,8 @@ fn chunks_that_the_cluster_has_are_not_sent_again() {
 
 #[test]
 #[ignore = "test-all"]
-fn an_upload_that_was_broken_off_leaves_nothing_for_long() {
-    let cluster = quick();
+fn pieces_of_aborted_upload_are_deleted() {
+    let cluster = cluster_with_short_grace();
     let content = bytes(1, 20 << 20);
     // Read from a stalled pipe, so that the put stays in progress for as long as needed.
     let mut put = std::process::Command::new(wmall_tests::binary())
@@ -247,7 +247,7 @@ fn an_upload_that_was_broken_off_leaves_nothing_for_long() {
         let output = wmall_tests::wmall(&["--config", &config, "-o", "json", "status"]);
         let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         (
-            status["nodes"].is_array() && pieces(&status).iter().sum::<u64>() > 0,
+            status["nodes"].is_array() && pieces_per_node(&status).iter().sum::<u64>() > 0,
             status,
         )
     };
@@ -257,7 +257,7 @@ fn an_upload_that_was_broken_off_leaves_nothing_for_long() {
     put.wait().unwrap();
     drop(pipe);
     cluster.wait_status("the orphans are gone", Duration::from_secs(40), |s| {
-        s["files"] == 0 && pieces(s) == [0, 0, 0]
+        s["files"] == 0 && pieces_per_node(s) == [0, 0, 0]
     });
 
     let path = cluster.write("whole", &content);
@@ -267,8 +267,8 @@ fn an_upload_that_was_broken_off_leaves_nothing_for_long() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_node_that_was_away_hears_of_deletions_and_room_comes_back() {
-    let cluster = quick();
+fn returning_node_applies_deletions_and_frees_space() {
+    let cluster = cluster_with_short_grace();
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
     let keep = cluster.write("keep", &bytes(100, 2 << 20));
     let kept = cluster.put(&keep, &["b/keep", "--chunk-size", "1M", "--ack", "all"]);
@@ -294,7 +294,7 @@ fn a_node_that_was_away_hears_of_deletions_and_room_comes_back() {
         cluster.run(&["rm", &format!("b/{i}"), "--purge"]);
     }
     cluster.wait_status("two nodes have deleted", Duration::from_secs(40), |s| {
-        pieces(s)[..2] == [3, 3]
+        pieces_per_node(s)[..2] == [3, 3]
     });
 
     // Restarting the metadata nodes drops the commit feed, so the returning node must ask about each of its
@@ -305,7 +305,7 @@ fn a_node_that_was_away_hears_of_deletions_and_room_comes_back() {
     }
     cluster.devnet("start", "data-3", &[]);
     cluster.wait_status("the third has deleted too", Duration::from_secs(40), |s| {
-        pieces(s) == [3, 3, 3]
+        pieces_per_node(s) == [3, 3, 3]
     });
     cluster.wait_status("segments were given back", Duration::from_secs(60), |s| {
         segments(s)

@@ -31,7 +31,7 @@ fn write(root: &str, name: &str, content: &[u8]) {
 }
 
 /// Reads all regular files below a directory.
-fn tree(root: &str) -> Tree {
+fn read_tree(root: &str) -> Tree {
     let found = Command::new("find")
         .args([root, "-type", "f", "-printf", "%P\\0"])
         .output()
@@ -84,8 +84,8 @@ fn directories_are_copied_compared_and_removed() {
         counts(&cluster.json(&["get", "-r", "b/t", "-O", &copy])),
         [1108, 0, 0, 0, 0]
     );
-    assert!(tree(&copy) == tree(&source));
-    listing_by_delimiter(&cluster);
+    assert!(read_tree(&copy) == read_tree(&source));
+    check_listing_by_delimiter(&cluster);
 
     cluster.run(&["rm", "-r", "b/t/many/1"]);
     for root in [&source, &copy] {
@@ -97,9 +97,9 @@ fn directories_are_copied_compared_and_removed() {
     );
 
     only_changes_are_sent(&cluster, &source, &copy);
-    delete_spares_what_it_cannot_see(&cluster, &source);
+    delete_spares_skipped_and_excluded_files(&cluster, &source);
     names_stay_inside_the_target(&cluster);
-    bad_files_fail_alone(&cluster);
+    bad_files_fail_individually(&cluster);
 
     cluster.put(&cluster.write("one", b"1"), &["b/t2/x"]);
     cluster
@@ -119,10 +119,10 @@ fn directories_are_copied_compared_and_removed() {
     cluster
         .fails(&["sync", "b/t/", &copy, "--delete"])
         .expect(5, "unsafe");
-    assert!(!tree(&copy).is_empty());
+    assert!(!read_tree(&copy).is_empty());
 }
 
-fn listing_by_delimiter(cluster: &Cluster) {
+fn check_listing_by_delimiter(cluster: &Cluster) {
     let long = format!("t/{}", "n".repeat(255));
     let top = [
         "t/.hidden",
@@ -202,7 +202,7 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
         cluster.calls("read_piece") - reads < 12,
         "the file's first 12 chunks were downloaded again"
     );
-    assert!(tree(copy) == tree(source));
+    assert!(read_tree(copy) == read_tree(source));
 
     // The reverse case: a local file is in the way of a directory that an object needs.
     let other = cluster.path("other-copy");
@@ -212,10 +212,10 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
         counts(&cluster.json(&["sync", "b/t/", &other, "--delete"])),
         [8, 0, 2, 0, 0]
     );
-    assert!(tree(&other) == tree(source));
+    assert!(read_tree(&other) == read_tree(source));
 }
 
-fn delete_spares_what_it_cannot_see(cluster: &Cluster, source: &str) {
+fn delete_spares_skipped_and_excluded_files(cluster: &Cluster, source: &str) {
     write(source, "logs/1.log", b"log");
     write(source, "linked/x", b"x");
     cluster.run(&["sync", source, "b/t/"]);
@@ -299,14 +299,14 @@ fn names_stay_inside_the_target(cluster: &Cluster) {
         ("victim", b"safe"),
     ];
     assert_eq!(
-        tree(&outside),
+        read_tree(&outside),
         expected
             .map(|(name, content)| (name.to_string(), content.to_vec()))
             .into()
     );
 }
 
-fn bad_files_fail_alone(cluster: &Cluster) {
+fn bad_files_fail_individually(cluster: &Cluster) {
     let source = cluster.path("odd");
     write(&source, "good", b"good");
     write(&source, "new\nline", b"x");
@@ -354,7 +354,7 @@ fn bad_files_fail_alone(cluster: &Cluster) {
 
 #[test]
 #[ignore = "test-all"]
-fn watch_follows_a_directory_and_never_stores_a_torn_file() {
+fn watch_syncs_changes_and_never_stores_torn_file() {
     let cluster = cluster();
     let stop = AtomicBool::new(false);
     let source = cluster.path("node");
@@ -424,7 +424,7 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
         fs::remove_file(format!("{source}/first")).unwrap();
         wait_until("the last versions are stored", LIMIT, || {
             stored("first").is_none()
-                && tree(&source)
+                && read_tree(&source)
                     .into_iter()
                     .all(|(name, content)| stored(&name) == Some(content))
         });
@@ -452,7 +452,7 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
 
 #[test]
 #[ignore = "test-all"]
-fn interrupted_transfers_continue_with_what_is_missing() {
+fn interrupted_transfers_resume() {
     let cluster = cluster();
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
     let content = bytes(9, 24 * MIB);
@@ -505,7 +505,7 @@ fn interrupted_transfers_continue_with_what_is_missing() {
         output.status.success() && stderr.contains("resumed: 19.00 MiB"),
         "{stderr}"
     );
-    assert!(tree(&cluster.path("out")) == [("large".to_string(), content)].into());
+    assert!(read_tree(&cluster.path("out")) == [("large".to_string(), content)].into());
 }
 
 /// Sends `content` to the data nodes and stops before the commit, as a killed `put` does.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use wmall_tests::{Cluster, bytes, wait_until, wmall};
 
-fn all_stable(cluster: &Cluster) {
+fn wait_until_stable(cluster: &Cluster) {
     cluster.wait_status("everything is stable", Duration::from_secs(60), |status| {
         let chunks = &status["chunks"];
         chunks["stable"] != 0
@@ -16,13 +16,13 @@ fn all_stable(cluster: &Cluster) {
 }
 
 /// Flips a bit every `step` bytes in the written part of each of a node's segments.
-fn rot(cluster: &Cluster, node: &str, step: usize) {
-    let folder = cluster
-        .folder()
+fn corrupt_segments(cluster: &Cluster, node: &str, step: usize) {
+    let directory = cluster
+        .devnet_dir()
         .join("nodes")
         .join(node)
         .join("disk-1/segments");
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let mut bytes = std::fs::read(&path).unwrap();
         let end = bytes.iter().rposition(|&b| b != 0).unwrap_or(0);
@@ -57,7 +57,7 @@ fn five_nodes_are_too_few_for_six_pieces() {
 }
 
 #[test]
-fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
+fn pool_survives_two_dead_nodes_and_rebuilds_disk() {
     let cluster = six_nodes();
     let content = bytes(1, (9 << 20) + 12_345);
     let file = cluster.write("in", &content);
@@ -88,7 +88,7 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
         cluster.devnet("start", &a, &[]);
         cluster.devnet("start", &b, &[]);
     }
-    all_stable(&cluster);
+    wait_until_stable(&cluster);
 
     // A put while a node is down misses one shard, which is rebuilt when the node returns.
     cluster.devnet("kill", "data-3", &[]);
@@ -98,11 +98,11 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
         &["--scheme", "rs:4+2", "--chunk-size", "1M"],
     );
     cluster.devnet("start", "data-3", &[]);
-    all_stable(&cluster);
+    wait_until_stable(&cluster);
 
     // A wiped disk gets all its shards back, reconstructed from the other nodes' shards.
     cluster.wipe("data-4");
-    all_stable(&cluster);
+    wait_until_stable(&cluster);
     for cid in [&cid, &cid_later, &small] {
         let deep = cluster.json(&["verify", cid, "--deep"]);
         assert_eq!(
@@ -119,18 +119,18 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
 
 #[test]
 #[ignore = "test-all"]
-fn rotten_pieces_on_two_nodes_yield_no_wrong_byte_and_heal_by_being_read() {
+fn corrupt_shards_are_bypassed_and_repaired_on_read() {
     let cluster = six_nodes();
     let content = bytes(3, 12 << 20);
     let cid = cluster.put(
         &cluster.write("in", &content),
         &["--scheme", "rs:4+2", "--ack", "all"],
     );
-    all_stable(&cluster);
+    wait_until_stable(&cluster);
 
     for node in ["data-2", "data-5"] {
         cluster.devnet("kill", node, &[]);
-        rot(&cluster, node, 300_000);
+        corrupt_segments(&cluster, node, 300_000);
         cluster.devnet("start", node, &[]);
     }
 
@@ -150,7 +150,7 @@ fn rotten_pieces_on_two_nodes_yield_no_wrong_byte_and_heal_by_being_read() {
 
 #[test]
 #[ignore = "test-all"]
-fn striped_files_come_back_from_data_nodes_alone_with_one_of_them_gone() {
+fn metadata_rebuilds_from_shards_with_one_node_down() {
     let cluster = six_nodes();
     let contents = [bytes(1, 700_000), bytes(2, 5 << 20), bytes(4, 40)];
     let mut files = Vec::new();
@@ -162,16 +162,20 @@ fn striped_files_come_back_from_data_nodes_alone_with_one_of_them_gone() {
         ));
     }
 
-    let kept = |i: usize| cluster.folder().join(format!("nodes/data-{i}/disk-1/map"));
+    let cached_map = |i: usize| {
+        cluster
+            .devnet_dir()
+            .join(format!("nodes/data-{i}/disk-1/map"))
+    };
     wait_until("data nodes keep the map", Duration::from_secs(20), || {
-        (1..=6).all(|i| kept(i).exists())
+        (1..=6).all(|i| cached_map(i).exists())
     });
-    all_stable(&cluster);
+    wait_until_stable(&cluster);
 
     for node in cluster.nodes() {
         cluster.devnet("kill", &node, &[]);
     }
-    let metadata = cluster.folder().join("nodes/metadata-1");
+    let metadata = cluster.devnet_dir().join("nodes/metadata-1");
     std::fs::remove_dir_all(metadata.join("data")).unwrap();
     for i in 2..=6 {
         cluster.devnet("start", &format!("data-{i}"), &[]);
@@ -210,7 +214,7 @@ fn striped_files_come_back_from_data_nodes_alone_with_one_of_them_gone() {
 
     // The absent node reconstructs its shards, even though their digests are unknown.
     cluster.wipe("data-1");
-    all_stable(&cluster);
+    wait_until_stable(&cluster);
     for (cid, _) in &files {
         let deep = cluster.json(&["verify", cid, "--deep"]);
         assert_eq!(

@@ -12,7 +12,7 @@ pub(crate) fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }
 
-fn up(options: &str) -> Cluster {
+fn cluster_with_cold_pool(options: &str) -> Cluster {
     let cluster = Cluster::up_with(&words(&format!(
         "--data 3 --condemned-grace 1s --upload-grace 15s {options}"
     )));
@@ -35,8 +35,8 @@ fn wait_until_only_shards_are_left(cluster: &Cluster) {
 
 #[test]
 #[ignore = "test-all"]
-fn a_move_survives_a_new_leader_and_readers_see_no_error() {
-    let cluster = up("--gateway");
+fn move_survives_failover_without_read_errors() {
+    let cluster = cluster_with_cold_pool("--gateway");
     let run = |line: &str| cluster.run(&words(line));
     let json = |line: &str| cluster.json(&words(line));
     let s3 = S3::of(&cluster, "gateway-1");
@@ -98,7 +98,7 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
         &["witness/x", "--chunk-size", "64K"],
     );
     run("bucket lifecycle set witness moves --pool cold");
-    cluster.wait_answer(
+    cluster.wait_json(
         &words("file show witness/x"),
         "the other rule acts",
         LONG,
@@ -151,8 +151,8 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
 
 #[test]
 #[ignore = "test-all"]
-fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
-    let cluster = up("--metadata 1");
+fn rules_apply_and_rebuild_finds_moved_objects() {
+    let cluster = cluster_with_cold_pool("--metadata 1");
     let run = |line: &str| cluster.run(&words(line));
     run("bucket create b");
     let files = [
@@ -188,14 +188,14 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
     cluster.devnet("kill", "data-3", &[]);
     run("bucket lifecycle set b tidy --prefix tmp/ --older-than 1s --expire");
     run("bucket lifecycle set b cool --older-than 1s --pool cold");
-    cluster.wait_answer(&["health"], "a finding", LONG, |found| {
+    cluster.wait_json(&["health"], "a finding", LONG, |found| {
         found.to_string().contains("MOVE_STALLED")
     });
     assert_eq!(cluster.json(&words("file show b/small"))["pool"], "3x");
 
     cluster.devnet("start", "data-3", &[]);
     wait_until_only_shards_are_left(&cluster);
-    cluster.wait_answer(&["health"], "no finding", LONG, |found| {
+    cluster.wait_json(&["health"], "no finding", LONG, |found| {
         !found.to_string().contains("MOVE_STALLED")
     });
     assert_eq!(cluster.json(&words("ls b --removed"))[0]["name"], "tmp/x");

@@ -15,8 +15,8 @@ use tokio::task::JoinSet;
 use wmall_client::{Client, ClientConfig, PutOptions, Source};
 use wmall_proto::rpc::Condition;
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
-use wmall_tests::history::{Answer, Ask, Operation, is_linearizable};
-use wmall_tests::netns::{Cut, Namespaces};
+use wmall_tests::history::{Operation, RegisterRequest, RegisterResponse, is_linearizable};
+use wmall_tests::netns::{NamespacedCluster, Partition};
 use wmall_tests::{Cluster, restore_member, wait_until, wmall};
 
 const CLIENTS: u64 = 16;
@@ -27,16 +27,16 @@ const NAMES: u64 = 6;
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const LONG: Duration = Duration::from_secs(60);
 /// Number of responses that the cluster must give before each fault, and again after its repair.
-const ANSWERS: usize = 300;
+const RESPONSES_PER_PHASE: usize = 300;
 
 /// The operations of one round, each with the index of the object name that it used.
-type Log = Arc<Mutex<Vec<(u64, Operation)>>>;
+type OperationLog = Arc<Mutex<Vec<(u64, Operation)>>>;
 
 fn content(value: u64) -> Vec<u8> {
     value.to_le_bytes().repeat(4)
 }
 
-fn file_of(value: u64) -> FileId {
+fn file_id_of(value: u64) -> FileId {
     let bytes = content(value);
     let chunk = wmall_proto::ChunkId::of(&bytes);
     wmall_manifest::Manifest::new(bytes.len() as u64, 4 << 20, vec![chunk])
@@ -56,27 +56,32 @@ struct Caller {
 }
 
 impl Caller {
-    fn roll(&mut self, sides: u64) -> u64 {
+    fn random_below(&mut self, bound: u64) -> u64 {
         self.rng = self
             .rng
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        (self.rng >> 33) % sides
+        (self.rng >> 33) % bound
     }
 
-    fn choose(&mut self, name: u64) -> Ask {
+    fn choose(&mut self, name: u64) -> RegisterRequest {
         self.next += 1;
         let value = self.number << 32 | self.next;
-        match (self.roll(10), self.seen[name as usize]) {
-            (0..=2, _) => Ask::Get,
-            (3 | 4, _) => Ask::PutIfAbsent(value),
-            (5 | 6, Some(old)) => Ask::PutIfMatch(old, value),
-            (7, _) => Ask::Remove,
-            _ => Ask::Put(value),
+        match (self.random_below(10), self.seen[name as usize]) {
+            (0..=2, _) => RegisterRequest::Get,
+            (3 | 4, _) => RegisterRequest::PutIfAbsent(value),
+            (5 | 6, Some(old)) => RegisterRequest::PutIfMatch(old, value),
+            (7, _) => RegisterRequest::Remove,
+            _ => RegisterRequest::Put(value),
         }
     }
 
-    async fn perform(&self, bucket: &BucketName, name: &ObjectName, ask: Ask) -> Answer {
+    async fn perform(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        ask: RegisterRequest,
+    ) -> RegisterResponse {
         let put = async |value, condition| {
             let object = Some((bucket.clone(), name.clone()));
             let options = PutOptions {
@@ -87,30 +92,32 @@ impl Caller {
             self.store
                 .put(&mut content(value).as_slice(), &options)
                 .await
-                .map(|_| Answer::Done)
+                .map(|_| RegisterResponse::Done)
         };
 
         let outcome = match ask {
-            Ask::Put(value) => put(value, Condition::None).await,
-            Ask::PutIfAbsent(value) => put(value, Condition::Absent).await,
-            Ask::PutIfMatch(old, value) => put(value, Condition::Match(file_of(old))).await,
-            Ask::Remove => {
+            RegisterRequest::Put(value) => put(value, Condition::None).await,
+            RegisterRequest::PutIfAbsent(value) => put(value, Condition::Absent).await,
+            RegisterRequest::PutIfMatch(old, value) => {
+                put(value, Condition::Match(file_id_of(old))).await
+            }
+            RegisterRequest::Remove => {
                 let removed = self
                     .store
                     .remove(bucket.clone(), name.clone(), Condition::None, false)
                     .await;
-                removed.map(|()| Answer::Done)
+                removed.map(|()| RegisterResponse::Done)
             }
-            Ask::Get => self.get(bucket, name).await,
+            RegisterRequest::Get => self.get(bucket, name).await,
         };
 
         match outcome {
             Ok(answer) => answer,
             Err(error) => match (error.code(), ask) {
-                (ErrorCode::NotFound, Ask::Get) => Answer::Value(None),
-                (ErrorCode::NotFound, Ask::Remove) => Answer::Refused,
-                (ErrorCode::PreconditionFailed, _) => Answer::Refused,
-                _ => Answer::Unknown,
+                (ErrorCode::NotFound, RegisterRequest::Get) => RegisterResponse::Value(None),
+                (ErrorCode::NotFound, RegisterRequest::Remove) => RegisterResponse::Refused,
+                (ErrorCode::PreconditionFailed, _) => RegisterResponse::Refused,
+                _ => RegisterResponse::Unknown,
             },
         }
     }
@@ -119,7 +126,7 @@ impl Caller {
         &self,
         bucket: &BucketName,
         name: &ObjectName,
-    ) -> Result<Answer, wmall_client::ClientError> {
+    ) -> Result<RegisterResponse, wmall_client::ClientError> {
         let mut download = self
             .store
             .get(&Source::Object(bucket.clone(), name.clone()), None)
@@ -128,7 +135,7 @@ impl Caller {
         while let Some(part) = download.next().await? {
             bytes.extend_from_slice(&part);
         }
-        Ok(Answer::Value(Some(u64::from_le_bytes(
+        Ok(RegisterResponse::Value(Some(u64::from_le_bytes(
             bytes[..8].try_into().unwrap(),
         ))))
     }
@@ -138,16 +145,17 @@ impl Caller {
         bucket: BucketName,
         round: u64,
         start: Instant,
-        (log, pause): (Log, Arc<Pause>),
+        log: OperationLog,
+        control: Arc<RoundControl>,
     ) {
         let now = || start.elapsed().as_nanos() as u64;
-        while pause.goes_on.load(Ordering::Relaxed) {
-            if pause.no_cluster.load(Ordering::Relaxed) {
+        while control.running.load(Ordering::Relaxed) {
+            if control.no_cluster.load(Ordering::Relaxed) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 continue;
             }
 
-            let name = self.roll(NAMES);
+            let name = self.random_below(NAMES);
             let object = ObjectName::new(format!("{round}-{name}")).unwrap();
             let ask = self.choose(name);
             let from = now();
@@ -155,8 +163,15 @@ impl Caller {
             let to = now();
 
             match (ask, answer) {
-                (Ask::Get, Answer::Value(value)) => self.seen[name as usize] = value,
-                (Ask::Put(v) | Ask::PutIfAbsent(v) | Ask::PutIfMatch(_, v), Answer::Done) => {
+                (RegisterRequest::Get, RegisterResponse::Value(value)) => {
+                    self.seen[name as usize] = value
+                }
+                (
+                    RegisterRequest::Put(v)
+                    | RegisterRequest::PutIfAbsent(v)
+                    | RegisterRequest::PutIfMatch(_, v),
+                    RegisterResponse::Done,
+                ) => {
                     self.seen[name as usize] = Some(v);
                 }
                 _ => {}
@@ -164,13 +179,13 @@ impl Caller {
             log.lock().unwrap().push((
                 name,
                 Operation {
-                    ask,
-                    answer,
+                    request: ask,
+                    response: answer,
                     from,
                     to,
                 },
             ));
-            if answer == Answer::Unknown {
+            if answer == RegisterResponse::Unknown {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
@@ -179,20 +194,20 @@ impl Caller {
 
 /// Flags that pause the callers or end the current round.
 #[derive(Default)]
-struct Pause {
+struct RoundControl {
     /// Set while no member is running. Each further command would only add an unknown outcome, which doubles
     /// the number of histories to search.
     no_cluster: AtomicBool,
     /// Set while the round lasts. The callers stop when the flag is cleared.
-    goes_on: AtomicBool,
+    running: AtomicBool,
 }
 
 /// The cluster into whose metadata nodes faults are injected.
-enum Subject {
+enum ClusterUnderTest {
     /// An ordinary devnet, whose processes can be killed and frozen.
     Devnet(Box<Cluster>),
     /// Metadata nodes in their own network namespaces, which can also be partitioned. Requires root.
-    Namespaces(Box<Namespaces>),
+    Namespaces(Box<NamespacedCluster>),
 }
 
 /// A fault injected mid-round, usually into the leader. Each fault is repaired before the next one.
@@ -203,7 +218,7 @@ enum Fault {
     /// Frozen until another member is elected, then resumed while it still believes that it is the leader.
     Frozen,
     /// Partitioned, and later reconnected.
-    Cut(Cut),
+    Cut(Partition),
     /// Killed and wiped. It rejoins as a new member.
     Wiped,
     /// Killed and restarted from the earlier copy, so it has lost entries that it acknowledged. It either
@@ -214,10 +229,10 @@ enum Fault {
     Restored,
 }
 
-impl Subject {
+impl ClusterUnderTest {
     fn up() -> Self {
         if wmall_tests::power::is_root() {
-            let cluster = Namespaces::up();
+            let cluster = NamespacedCluster::up();
             cluster.command(&["bucket", "create", "b"]);
             return Self::Namespaces(Box::new(cluster));
         }
@@ -237,8 +252,8 @@ impl Subject {
     /// Returns the fault for a round. `PutBack` always comes after a `Killed`, which makes the copy.
     fn fault(&self, round: u64) -> Fault {
         use Fault::{Frozen, Killed, PutBack, Restored, Wiped};
-        let members = Fault::Cut(Cut::FromMembers);
-        let alone = Fault::Cut(Cut::Alone);
+        let members = Fault::Cut(Partition::FromMembers);
+        let alone = Fault::Cut(Partition::Alone);
         match self {
             Self::Devnet(_) => {
                 [Killed, PutBack, Restored, Frozen, Killed, PutBack, Wiped][round as usize % 7]
@@ -267,31 +282,31 @@ impl Subject {
     fn start(&mut self, member: &str) {
         match self {
             Self::Devnet(cluster) => {
-                let net = cluster.folder().display().to_string();
+                let net = cluster.devnet_dir().display().to_string();
                 wmall(&["devnet", "start", member, "--dir", &net]);
             }
             Self::Namespaces(cluster) => cluster.start(member),
         }
     }
 
-    fn runs(&mut self, member: &str) -> bool {
+    fn is_running(&mut self, member: &str) -> bool {
         match self {
             Self::Devnet(cluster) => cluster.process(member)["running"] == true,
-            Self::Namespaces(cluster) => cluster.runs(member),
+            Self::Namespaces(cluster) => cluster.is_running(member),
         }
     }
 
     /// Wipes a stopped member and adds it again as a new one.
-    fn take_in(&mut self, member: &str) {
+    fn wipe_and_rejoin(&mut self, member: &str) {
         // The copy of the old member's data is useless to the new member.
-        let _ = std::fs::remove_dir_all(self.copy_of(member));
+        let _ = std::fs::remove_dir_all(self.stale_copy_directory(member));
         match self {
             Self::Devnet(cluster) => {
                 // `kill` returns only once the process is gone and its sockets are closed.
                 cluster.devnet("kill", member, &[]);
                 cluster.devnet("start", member, &["--wipe"]);
             }
-            Self::Namespaces(cluster) => cluster.take_in(member),
+            Self::Namespaces(cluster) => cluster.replace_member(member),
         }
     }
 
@@ -302,15 +317,18 @@ impl Subject {
         }
     }
 
-    fn said(&self, member: &str) -> String {
+    fn read_log(&self, member: &str) -> String {
         let log = match self {
-            Self::Devnet(cluster) => cluster.folder().join("logs").join(format!("{member}.log")),
+            Self::Devnet(cluster) => cluster
+                .devnet_dir()
+                .join("logs")
+                .join(format!("{member}.log")),
             Self::Namespaces(cluster) => cluster.log(member),
         };
         std::fs::read_to_string(log).unwrap()
     }
 
-    fn data_of(&self, member: &str) -> PathBuf {
+    fn data_directory(&self, member: &str) -> PathBuf {
         self.config()
             .with_file_name("nodes")
             .join(member)
@@ -318,14 +336,14 @@ impl Subject {
     }
 
     fn config_of(&self, member: &str) -> String {
-        self.data_of(member)
+        self.data_directory(member)
             .with_file_name("metadata-node.toml")
             .display()
             .to_string()
     }
 
-    fn copy_of(&self, member: &str) -> PathBuf {
-        self.data_of(member).with_file_name("data-of-before")
+    fn stale_copy_directory(&self, member: &str) -> PathBuf {
+        self.data_directory(member).with_file_name("data-of-before")
     }
 
     /// Runs a command as an operator.
@@ -341,7 +359,7 @@ impl Subject {
     }
 
     /// Returns the commit index, and the last index that `member` has acknowledged to the leader.
-    fn reached(&self, member: &str) -> (u64, u64) {
+    fn commit_and_match_index(&self, member: &str) -> (u64, u64) {
         let status: Value = serde_json::from_slice(&self.command(&["status"])).unwrap();
         let members = status["members"].as_array().unwrap();
         let matched = members
@@ -352,44 +370,44 @@ impl Subject {
     }
 
     /// Waits until a member acknowledges a new entry (returns true) or exits (returns false).
-    fn takes_part(&mut self, member: &str) -> bool {
+    fn wait_for_ack_or_exit(&mut self, member: &str) -> bool {
         // This write is ordered after all operations acknowledged so far.
-        let agree = ["bucket", "set", "b", "--max-objects", "1000000"];
-        self.command(&agree);
-        let (before, _) = self.reached(member);
-        self.command(&agree);
+        let write = ["bucket", "set", "b", "--max-objects", "1000000"];
+        self.command(&write);
+        let (before, _) = self.commit_and_match_index(member);
+        self.command(&write);
 
         let mut runs = true;
         wait_until("the member takes part, or ends", LONG, || {
-            runs = self.runs(member);
-            !runs || self.reached(member).1 > before
+            runs = self.is_running(member);
+            !runs || self.commit_and_match_index(member).1 > before
         });
         runs
     }
 
     /// Returns a member whose data directory has been copied, preferring the leader.
-    fn copied(&self) -> Option<String> {
+    fn member_with_stale_copy(&self) -> Option<String> {
         let mut members = MEMBERS.map(String::from);
         let leader = self.leader();
         members.sort_by_key(|member| *member != leader);
         members
             .into_iter()
-            .find(|member| self.copy_of(member).exists())
+            .find(|member| self.stale_copy_directory(member).exists())
     }
 
     /// Injects a fault and repairs it, blocking until done.
-    fn disturb(&mut self, fault: Fault, pause: &Pause) {
+    fn inject_and_repair(&mut self, fault: Fault, control: &RoundControl) {
         let wait = |ms| std::thread::sleep(Duration::from_millis(ms));
         let leader = self.leader();
         match fault {
             Fault::Killed => {
                 self.kill(&leader);
-                let copy = self.copy_of(&leader);
+                let copy = self.stale_copy_directory(&leader);
                 let _ = std::fs::remove_dir_all(&copy);
-                copy_folder(&self.data_of(&leader), &copy);
+                copy_directory(&self.data_directory(&leader), &copy);
                 wait_until("another member leads", LONG, || self.leader() != leader);
                 self.start(&leader);
-                assert!(self.runs(&leader), "{leader} does not start again");
+                assert!(self.is_running(&leader), "{leader} does not start again");
             }
             Fault::Frozen => {
                 self.signal(&leader, Signal::STOP);
@@ -408,21 +426,21 @@ impl Subject {
             }
             Fault::Wiped => {
                 self.kill(&leader);
-                self.take_in(&leader);
+                self.wipe_and_rejoin(&leader);
             }
-            Fault::PutBack => self.put_back(),
+            Fault::PutBack => self.roll_back_member(),
             Fault::Restored => {
-                pause.no_cluster.store(true, Ordering::Relaxed);
+                control.no_cluster.store(true, Ordering::Relaxed);
                 MEMBERS.iter().for_each(|member| self.kill(member));
                 self.restore();
-                self.wait_until_it_takes_files();
-                pause.no_cluster.store(false, Ordering::Relaxed);
+                self.wait_until_puts_succeed();
+                control.no_cluster.store(false, Ordering::Relaxed);
             }
         }
     }
 
     /// Waits until the metadata's new incarnation has started and accepts puts.
-    fn wait_until_it_takes_files(&self) {
+    fn wait_until_puts_succeed(&self) {
         let config = self.config().display().to_string();
         let file = self.config().with_file_name("probe");
         std::fs::write(&file, "probe").unwrap();
@@ -444,10 +462,10 @@ impl Subject {
     /// Restores all members, which must be stopped. Every acknowledged command is in the longest log of the
     /// latest term, so none may be lost.
     fn restore(&mut self) {
-        self.agree_on_members();
-        let ends = MEMBERS.map(|member| {
+        self.sync_member_lists();
+        let log_ends = MEMBERS.map(|member| {
             let config = self.config_of(member);
-            let told = json(&[
+            let report = json(&[
                 "--config",
                 &config,
                 "meta",
@@ -456,12 +474,12 @@ impl Subject {
                 "--dry-run",
             ]);
             (
-                told["last_term"].as_u64().unwrap(),
-                told["last"].as_u64().unwrap(),
+                report["last_term"].as_u64().unwrap(),
+                report["last"].as_u64().unwrap(),
                 member,
             )
         });
-        let (.., most) = ends.into_iter().max().unwrap();
+        let (.., newest) = log_ends.into_iter().max().unwrap();
 
         let snapshot = self
             .config()
@@ -471,7 +489,7 @@ impl Subject {
         let _ = std::fs::remove_file(&snapshot);
         json(&[
             "--config",
-            &self.config_of(most),
+            &self.config_of(newest),
             "meta",
             "snapshot",
             "save",
@@ -479,12 +497,13 @@ impl Subject {
             &snapshot,
         ]);
 
-        let mut life = None;
+        let mut incarnation = None;
         for member in MEMBERS {
             // The copy of the old member's data is useless to the restored member.
-            let _ = std::fs::remove_dir_all(self.copy_of(member));
-            std::fs::remove_dir_all(self.data_of(member)).unwrap();
-            life = restore_member(&self.config_of(member), &snapshot, life.as_deref());
+            let _ = std::fs::remove_dir_all(self.stale_copy_directory(member));
+            std::fs::remove_dir_all(self.data_directory(member)).unwrap();
+            incarnation =
+                restore_member(&self.config_of(member), &snapshot, incarnation.as_deref());
         }
 
         MEMBERS.iter().for_each(|member| self.start(member));
@@ -493,7 +512,7 @@ impl Subject {
 
     /// Rewrites each member's configuration to list the current members. Re-added members have new IDs, which
     /// the other configurations lack.
-    fn agree_on_members(&self) {
+    fn sync_member_lists(&self) {
         let read = |member: &str| -> toml::Table {
             std::fs::read_to_string(self.config_of(member))
                 .unwrap()
@@ -517,45 +536,46 @@ impl Subject {
         }
     }
 
-    fn put_back(&mut self) {
+    fn roll_back_member(&mut self) {
         let member = self
-            .copied()
+            .member_with_stale_copy()
             .expect("a folder was copied in a round before");
-        let data = self.data_of(&member);
-        let said = self.said(&member).len();
+        let data = self.data_directory(&member);
+        let said = self.read_log(&member).len();
 
         self.kill(&member);
         std::fs::remove_dir_all(&data).unwrap();
-        copy_folder(&self.copy_of(&member), &data);
+        copy_directory(&self.stale_copy_directory(&member), &data);
         self.start(&member);
 
         // Most rolled-back members exit before they join.
         wait_until("the member is up, or ends", LONG, || {
-            !self.runs(&member) || self.said(&member)[said..].contains("metadata node started")
+            !self.is_running(&member)
+                || self.read_log(&member)[said..].contains("metadata node started")
         });
-        if self.runs(&member) && self.takes_part(&member) {
+        if self.is_running(&member) && self.wait_for_ack_or_exit(&member) {
             self.signal(&member, Signal::TERM);
-            wait_until("it stops", LONG, || !self.runs(&member));
+            wait_until("it stops", LONG, || !self.is_running(&member));
         } else {
-            let said = self.said(&member).split_off(said);
+            let said = self.read_log(&member).split_off(said);
             assert!(
                 said.contains("error[unsafe]"),
                 "{member} ended, and not since it was put back: {said}"
             );
         }
 
-        self.take_in(&member);
+        self.wipe_and_rejoin(&member);
     }
 }
 
 /// Counts the commands that received a response.
-fn answers(log: &[(u64, Operation)]) -> usize {
+fn count_responses(log: &[(u64, Operation)]) -> usize {
     log.iter()
-        .filter(|(_, operation)| operation.answer != Answer::Unknown)
+        .filter(|(_, operation)| operation.response != RegisterResponse::Unknown)
         .count()
 }
 
-fn copy_folder(from: &Path, to: &Path) {
+fn copy_directory(from: &Path, to: &Path) {
     assert!(
         Command::new("cp")
             .args(["-a", "--sparse=always"])
@@ -566,10 +586,12 @@ fn copy_folder(from: &Path, to: &Path) {
     );
 }
 
-fn wait_for_answers(log: &Log) {
-    let count = || answers(&log.lock().unwrap());
+fn wait_for_responses(log: &OperationLog) {
+    let count = || count_responses(&log.lock().unwrap());
     let before = count();
-    wait_until("the cluster answers", LONG, || count() > before + ANSWERS);
+    wait_until("the cluster answers", LONG, || {
+        count() > before + RESPONSES_PER_PHASE
+    });
 }
 
 /// Runs a command that needs no running cluster, and parses its JSON output.
@@ -585,12 +607,12 @@ fn json(args: &[&str]) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all: needs root to cut the network"]
-async fn every_answer_is_one_that_a_single_register_could_have_given() {
+async fn object_operations_are_linearizable() {
     let runs = std::env::var("WMALL_RUNS")
         .ok()
         .and_then(|r| r.parse().ok())
         .unwrap_or(9u64);
-    let mut subject = tokio::task::block_in_place(Subject::up);
+    let mut subject = tokio::task::block_in_place(ClusterUnderTest::up);
     let mut config = ClientConfig::load(&subject.config()).unwrap();
     config.timeout_ms = 2_500;
     let bucket = BucketName::new("b").unwrap();
@@ -598,10 +620,10 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
     let mut unanswered = 0;
 
     for round in 0..runs {
-        let log = Log::default();
+        let log = OperationLog::default();
         let start = Instant::now();
-        let pause = Arc::new(Pause::default());
-        pause.goes_on.store(true, Ordering::Relaxed);
+        let control = Arc::new(RoundControl::default());
+        control.running.store(true, Ordering::Relaxed);
 
         let mut clients = JoinSet::new();
         let shared = Client::connect(&config).await.unwrap();
@@ -621,17 +643,17 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
                 next,
                 seen,
             };
-            clients.spawn(client.run(bucket.clone(), round, start, (log.clone(), pause.clone())));
+            clients.spawn(client.run(bucket.clone(), round, start, log.clone(), control.clone()));
         }
 
         let fault = subject.fault(round);
         tokio::task::block_in_place(|| {
-            wait_for_answers(&log);
-            subject.disturb(fault, &pause);
-            wait_for_answers(&log);
+            wait_for_responses(&log);
+            subject.inject_and_repair(fault, &control);
+            wait_for_responses(&log);
         });
 
-        pause.goes_on.store(false, Ordering::Relaxed);
+        control.running.store(false, Ordering::Relaxed);
         while let Some(ended) = clients.join_next().await {
             ended.unwrap();
         }
@@ -649,8 +671,8 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
             );
         }
 
-        answered += answers(&log);
-        unanswered += log.len() - answers(&log);
+        answered += count_responses(&log);
+        unanswered += log.len() - count_responses(&log);
     }
 
     println!("{runs} runs, {answered} answers, {unanswered} without one");

@@ -11,9 +11,9 @@ use crate::objects::lifecycle::{LONG, words};
 const KEY: &str = "minio-user";
 const SECRET: &str = "a/secret+of=minio";
 
-struct Process(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Process {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill().and_then(|()| self.0.wait());
     }
@@ -21,7 +21,7 @@ impl Drop for Process {
 
 struct Minio {
     s3: S3,
-    _process: Process,
+    _process: KillOnDrop,
     _directory: tempfile::TempDir,
 }
 
@@ -57,7 +57,7 @@ impl Minio {
             ])
             .env("HOME", directory.path())
             .spawn();
-        let process = Process(
+        let process = KillOnDrop(
             started
                 .inspect_err(|_| _ = wmall_tests::skip::unless(false, "minio is not installed"))
                 .ok()?,
@@ -82,7 +82,7 @@ impl Minio {
 
     fn mirror(&self, cluster: &Cluster, line: &str) -> Value {
         let url = format!("http://{}", self.s3.address);
-        summary(mirror(cluster, line).envs([
+        run_pass(mirror_command(cluster, line).envs([
             ("AWS_ENDPOINT_URL", &*url),
             ("AWS_ACCESS_KEY_ID", KEY),
             ("AWS_SECRET_ACCESS_KEY", SECRET),
@@ -90,7 +90,7 @@ impl Minio {
     }
 }
 
-fn mirror(cluster: &Cluster, line: &str) -> Command {
+fn mirror_command(cluster: &Cluster, line: &str) -> Command {
     let mut command = Command::new(wmall_tests::binary());
     command
         .args(["-c", &cluster.config(), "-o", "json", "mirror"])
@@ -102,7 +102,7 @@ fn mirror(cluster: &Cluster, line: &str) -> Command {
 
 /// Runs one mirror pass. Returns its JSON summary, or its stderr as a JSON string if it printed no
 /// summary.
-fn summary(command: &mut Command) -> Value {
+fn run_pass(command: &mut Command) -> Value {
     let output = command.output().unwrap();
     let summary: Value = serde_json::from_slice(&output.stdout)
         .unwrap_or_else(|_| String::from_utf8_lossy(&output.stderr).into());
@@ -111,7 +111,7 @@ fn summary(command: &mut Command) -> Value {
     summary
 }
 
-fn cids(cluster: &Cluster, bucket: &str) -> Vec<[Value; 2]> {
+fn names_and_cids(cluster: &Cluster, bucket: &str) -> Vec<[Value; 2]> {
     cluster
         .json(&["ls", bucket])
         .as_array()
@@ -121,7 +121,7 @@ fn cids(cluster: &Cluster, bucket: &str) -> Vec<[Value; 2]> {
         .collect()
 }
 
-fn up(options: &str) -> Cluster {
+fn start_cluster(options: &str) -> Cluster {
     Cluster::up_with(&words(&format!("--metadata 1 --data 3 {options}")))
 }
 
@@ -136,13 +136,13 @@ fn copy_reader_key(from: &Cluster, to: &Cluster) {
 }
 
 #[test]
-fn a_sealed_bucket_is_mirrored_without_its_key_and_health_shows_the_lag() {
-    let [here, there] = [""; 2].map(up);
-    here.run(&words("bucket create b --sealed"));
-    there.run(&words("bucket create b"));
+fn sealed_bucket_mirrors_without_key_and_shows_lag() {
+    let [source, destination] = [""; 2].map(start_cluster);
+    source.run(&words("bucket create b --sealed"));
+    destination.run(&words("bucket create b"));
     let put = |name: &str| {
-        here.put(
-            &here.write("in", name.repeat(50_000).as_bytes()),
+        source.put(
+            &source.write("in", name.repeat(50_000).as_bytes()),
             &[name, "--chunk-size", "64K"],
         )
     };
@@ -150,51 +150,53 @@ fn a_sealed_bucket_is_mirrored_without_its_key_and_health_shows_the_lag() {
 
     let sides = format!(
         "--source-config {} --dest-config {}",
-        here.user("client", "m", &["b:read"]),
-        there.user("client", "m", &["b:admin"])
+        source.user("client", "m", &["b:read"]),
+        destination.user("client", "m", &["b:admin"])
     );
-    let once = |line: &str| summary(&mut mirror(&here, &format!("{line} {sides}")));
+    let once = |line: &str| run_pass(&mut mirror_command(&source, &format!("{line} {sides}")));
     assert!(once("b other").to_string().contains("same name"));
     assert_eq!(once("b b --dry-run")["copied"], 1);
-    assert!(cids(&there, "b").is_empty());
+    assert!(names_and_cids(&destination, "b").is_empty());
 
-    let watching = Process(
-        mirror(
-            &here,
+    let watching = KillOnDrop(
+        mirror_command(
+            &source,
             &format!("b b --watch --interval 1s --max-lag 2s {sides}"),
         )
         .spawn()
         .unwrap(),
     );
-    wait_until("the first pass", LONG, || cids(&there, "b").len() == 1);
+    wait_until("the first pass", LONG, || {
+        names_and_cids(&destination, "b").len() == 1
+    });
 
-    here.run(&words("seal rotate b"));
+    source.run(&words("seal rotate b"));
     put("b/later");
     wait_until("the second pass", LONG, || {
-        cids(&there, "b") == cids(&here, "b")
+        names_and_cids(&destination, "b") == names_and_cids(&source, "b")
     });
 
     drop(watching);
-    for cluster in [&here, &there] {
-        cluster.wait_answer(&["health"], "the lag", LONG, |found| {
+    for cluster in [&source, &destination] {
+        cluster.wait_json(&["health"], "the lag", LONG, |found| {
             found.to_string().contains("MIRROR_BEHIND")
         });
     }
     assert!(
-        wmall_tests::http_get(&here.ops("metadata-1"), "/metrics")
+        wmall_tests::http_get(&source.ops("metadata-1"), "/metrics")
             .unwrap()
             .contains("wmall_mirror_lag_seconds{")
     );
 
-    here.run(&words("mirror --forget b"));
+    source.run(&words("mirror --forget b"));
     assert!(
-        !here
+        !source
             .json_any(&["health"])
             .to_string()
             .contains("MIRROR_BEHIND")
     );
 
-    here.run(&words("rm b/绿茶"));
+    source.run(&words("rm b/绿茶"));
     assert_eq!(once("b b")["unchanged"], 1);
     assert!(
         once("b b --delete --max-delete 0")
@@ -202,18 +204,18 @@ fn a_sealed_bucket_is_mirrored_without_its_key_and_health_shows_the_lag() {
             .contains("none was removed")
     );
 
-    there.fails(&words("get b/later -O -"));
-    copy_reader_key(&here, &there);
+    destination.fails(&words("get b/later -O -"));
+    copy_reader_key(&source, &destination);
     for name in ["b/绿茶", "b/later"] {
-        there.assert_content(name, name.repeat(50_000).as_bytes());
+        destination.assert_content(name, name.repeat(50_000).as_bytes());
     }
     assert_eq!(once("b b --delete")["removed"], 1);
 }
 
 #[test]
 #[ignore = "test-all: needs MinIO"]
-fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
-    let cluster = up("--gateway");
+fn minio_round_trip_keeps_objects_and_detects_damage() {
+    let cluster = start_cluster("--gateway");
     let Some(minio) = Minio::start(&cluster) else {
         return;
     };
@@ -310,7 +312,7 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
 
     // Corrupt the copy in MinIO, but keep the metadata that the mirror wrote.
     let copy = minio.s3.call("GET /offsite/out/page");
-    let own = [
+    let mirror_headers = [
         "x-amz-meta-wmall-cid",
         "x-amz-meta-wmall-chunk-size",
         "x-amz-meta-wmall-attributes",
@@ -318,7 +320,7 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
     .map(|name| (name, copy.header(name)));
     minio
         .s3
-        .send("PUT /offsite/out/page", &own, b"rot!")
+        .send("PUT /offsite/out/page", &mirror_headers, b"rot!")
         .is(200);
     assert_eq!(
         minio.mirror(&cluster, "s3://offsite/out back")["failures"][0]["code"],
@@ -330,7 +332,10 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
         1
     );
     assert_eq!(minio.mirror(&cluster, "s3://offsite/out back")["copied"], 1);
-    assert_eq!(cids(&cluster, "back"), cids(&cluster, "own"));
+    assert_eq!(
+        names_and_cids(&cluster, "back"),
+        names_and_cids(&cluster, "own")
+    );
     cluster.assert_content("back/large", &large);
     assert_eq!(
         operator.call("GET /back/long").header("x-amz-meta-long"),
@@ -341,7 +346,7 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
     cluster.run(&words("rm own/.wmall/bucket.json"));
     // MinIO cannot store a key such as `a//b`, so the gateway is the source.
     let (key, secret) = operator.key.clone().unwrap();
-    let odd = summary(mirror(&cluster, "s3://own odd").envs([
+    let odd = run_pass(mirror_command(&cluster, "s3://own odd").envs([
         ("AWS_ENDPOINT_URL", format!("http://{}", operator.address)),
         ("AWS_ACCESS_KEY_ID", key),
         ("AWS_SECRET_ACCESS_KEY", secret),
@@ -354,16 +359,16 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
 
 #[test]
 #[ignore = "test-all: needs MinIO"]
-fn a_chain_comes_back_from_its_mirror_and_its_keys() {
+fn chain_is_restored_from_mirror_and_keys() {
     const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];
-    let lost = up("--production --segment-blocks 10 --snapshot-blocks 20");
+    let lost = start_cluster("--production --segment-blocks 10 --snapshot-blocks 20");
     let Some(minio) = Minio::start(&lost) else {
         return;
     };
 
     let json = |line: String| lost.json(&words(&line));
     let key = lost
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
@@ -380,7 +385,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
 
     let balance = || json(format!("chain account {payee}"))["holdings"][0]["balance"].clone();
     let wait_for_all = |what, holds: &dyn Fn(&Value) -> bool| {
-        lost.wait_answer(&words("chain status"), what, LONG, |status| {
+        lost.wait_json(&words("chain status"), what, LONG, |status| {
             status["validators"]
                 .as_array()
                 .is_some_and(|all| all.len() == 4 && all.iter().all(holds))
@@ -392,7 +397,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
 
     let verified = json(format!(
         "chain genesis verify --dir {}/genesis",
-        lost.folder().display()
+        lost.devnet_dir().display()
     ));
     let [long, short] = [0, 1].map(|at| verified["buckets"][at].as_str().unwrap());
     lost.run(&words("bucket create secret --sealed"));
@@ -430,7 +435,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
         .iter()
         .for_each(|node| lost.devnet("kill", node, &[]));
 
-    let new = up("");
+    let new = start_cluster("");
     assert_eq!(
         minio.mirror(
             &new,

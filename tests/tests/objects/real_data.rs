@@ -9,17 +9,17 @@ use wmall_tests::Cluster;
 #[test]
 #[ignore = "real: needs files"]
 fn real_files_come_back_identical() {
-    let Some(folder) = wmall_tests::skip::real_data("WMALL_DATA").map(PathBuf::from) else {
+    let Some(directory) = wmall_tests::skip::real_data("WMALL_DATA").map(PathBuf::from) else {
         return;
     };
 
-    let mut files: Vec<PathBuf> = std::fs::read_dir(&folder)
+    let mut files: Vec<PathBuf> = std::fs::read_dir(&directory)
         .unwrap()
         .map(|e| e.unwrap().path())
         .filter(|p| p.is_file())
         .collect();
     files.sort();
-    assert!(!files.is_empty(), "{} holds no files", folder.display());
+    assert!(!files.is_empty(), "{} holds no files", directory.display());
 
     let cluster = Cluster::up_with(&["--pgs", "1024", "--validators", "4"]);
     cluster.run(&["bucket", "create", "real"]);
@@ -54,7 +54,7 @@ fn real_files_come_back_identical() {
     }
 
     let key = cluster
-        .folder()
+        .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();

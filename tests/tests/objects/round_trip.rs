@@ -10,7 +10,7 @@ use wmall_tests::{Cluster, bytes, wmall, wmall_fails};
 mod put_get;
 
 #[test]
-fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
+fn files_of_all_sizes_round_trip_and_are_reported() {
     let cluster = Cluster::up();
     cluster.run(&["bucket", "create", "blocks"]);
     let sizes = [
@@ -113,7 +113,7 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
 
 #[test]
 #[ignore = "test-all"]
-fn ids_are_the_same_everywhere_and_chunks_are_stored_once() {
+fn cids_are_stable_and_chunks_are_deduplicated() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(7, 300_000);
     let file = cluster.write("in", &content);
@@ -201,7 +201,7 @@ fn ranges_are_inclusive_and_end_with_the_file() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_download_loses_no_bytes_when_its_reads_are_cancelled() {
+fn download_reads_are_cancel_safe() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(10, 400_000);
     let id = cluster

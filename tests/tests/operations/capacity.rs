@@ -10,12 +10,12 @@ use wmall_tests::{Cluster, bytes, section, wait_until, wmall};
 const LONG: Duration = Duration::from_secs(60);
 /// Size of each test file, which is one chunk. Five files fill a segment in any order, so a rebuilt
 /// disk fits the same number of files.
-const FILE: usize = 6 << 20;
+const FILE_BYTES: usize = 6 << 20;
 /// Number of stored files at which the ratio passes 0.95 and validators can no longer write. They occupy 216 of a
 /// disk's 224 usable MiB: six full segments of 32 MiB, and four files in the seventh.
-const FULL: usize = 34;
+const FILES_WHEN_FULL: usize = 34;
 
-fn ratio(cluster: &Cluster) -> (f64, String) {
+fn ratio_and_level(cluster: &Cluster) -> (f64, String) {
     let report = cluster.json(&["capacity"]);
     (
         report["ratio_ppm"].as_f64().unwrap() / 1e6,
@@ -24,7 +24,7 @@ fn ratio(cluster: &Cluster) -> (f64, String) {
 }
 
 /// Returns the ratio and level once heartbeats have reported `bytes_put` on every node.
-fn settled(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
+fn wait_for_reported_usage(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
     wait_until("heartbeats tell of it", LONG, || {
         let status = cluster.json(&["status"]);
         let used = |n: &Value| n["disks"][0]["used_bytes"].as_u64().unwrap();
@@ -34,7 +34,7 @@ fn settled(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
             .iter()
             .all(|n| used(n) >= bytes_put)
     });
-    ratio(cluster)
+    ratio_and_level(cluster)
 }
 
 /// Waits until the data nodes know the capacity level. The leader computes the level once per
@@ -45,7 +45,7 @@ fn wait_until_nodes_know_the_level(cluster: &Cluster) {
 
 #[test]
 #[ignore = "test-all"]
-fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
+fn full_cluster_stops_writes_by_role_and_recovers() {
     let options = [
         "--metadata",
         "1",
@@ -74,7 +74,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     let mut files = vec![];
     let mut put = |config: &str, name: &str| {
         seed += 1;
-        let path = cluster.write("in", &bytes(seed, FILE));
+        let path = cluster.write("in", &bytes(seed, FILE_BYTES));
         let place = format!("ledger/{name}-{seed}");
         wmall(&[
             "--config",
@@ -99,8 +99,8 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         }
 
         files.push(format!("ledger/c-{}", files.len() + 1));
-        let (ratio, level) = settled(&cluster, (files.len() * FILE) as u64);
-        let by_hand = (files.len() * FILE * 3) as f64 / (3.0 * 224.0 * f64::from(1 << 20));
+        let (ratio, level) = wait_for_reported_usage(&cluster, (files.len() * FILE_BYTES) as u64);
+        let by_hand = (files.len() * FILE_BYTES * 3) as f64 / (3.0 * 224.0 * f64::from(1 << 20));
         // The excess is the unused end of each full segment, where no piece fitted.
         assert!(
             (by_hand - 0.01..by_hand + 0.12).contains(&ratio),
@@ -117,7 +117,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         stopped.contains("error[cluster_full]") && stopped.contains("wmall capacity"),
         "{stopped}"
     );
-    let (at, level) = ratio(&cluster);
+    let (at, level) = ratio_and_level(&cluster);
     assert!(
         (0.90..0.95).contains(&at) && level == "writes_stopped",
         "{at} {level}"
@@ -147,35 +147,37 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
             attempt < 20,
             "{} and {more} files are stored: {:?}",
             files.len(),
-            ratio(&cluster)
+            ratio_and_level(&cluster)
         );
 
         let output = put(&validator, "v");
         if output.status.success() {
             more += 1;
-            settled(&cluster, ((files.len() + more) * FILE) as u64);
+            wait_for_reported_usage(&cluster, ((files.len() + more) * FILE_BYTES) as u64);
         } else {
             let stderr = String::from_utf8_lossy(&output.stderr).to_string();
             assert!(stderr.contains("error[cluster_full]"), "{stderr}");
-            if files.len() + more >= FULL {
+            if files.len() + more >= FILES_WHEN_FULL {
                 break;
             }
             // Nodes learn a level at different times, so one can accept the chunk of an upload that another
             // rejects. Those pieces count only until they expire.
-            wait_until("staged pieces expire", LONG, || ratio(&cluster).0 < 0.95);
+            wait_until("staged pieces expire", LONG, || {
+                ratio_and_level(&cluster).0 < 0.95
+            });
         }
         wait_until_nodes_know_the_level(&cluster);
     }
 
     assert!(
-        more > 0 && ratio(&cluster).0 >= 0.95,
+        more > 0 && ratio_and_level(&cluster).0 >= 0.95,
         "{more} {:?}",
-        ratio(&cluster)
+        ratio_and_level(&cluster)
     );
 
     // Then the chain that archives here stalls and reports why.
     let users = ChainUsers::of(&cluster);
-    let waiting = users.fill_until_the_chain_waits();
+    let waiting = users.submit_until_stalled();
     let why = waiting["validators"][0]["archive_error"].as_str().unwrap();
     assert!(why.contains("full"), "{why}");
 
@@ -194,7 +196,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     let bad = ["warning", "danger", "unavailable", "lost"];
     cluster.wait_status("its disk is full again", LONG, |s| grades(s, &bad) == 0);
     wait_until("and its heartbeats say so", LONG, || {
-        ratio(&cluster).0 >= 0.95
+        ratio_and_level(&cluster).0 >= 0.95
     });
 
     // Reads and deletes still work, and deleting frees capacity.
@@ -202,7 +204,9 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     for file in &files[..files.len() / 2] {
         cluster.run(&["rm", file, "--purge"]);
     }
-    wait_until("it is safe again", LONG, || ratio(&cluster).1 == "safe");
+    wait_until("it is safe again", LONG, || {
+        ratio_and_level(&cluster).1 == "safe"
+    });
     wait_until("everybody may write again", LONG, || {
         put(&config, "d").status.success()
     });
@@ -226,13 +230,13 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
 /// A `reserve_bytes` larger than any volume simulates a metadata node whose volume is full.
 #[test]
 #[ignore = "test-all"]
-fn without_room_for_metadata_only_what_makes_room_is_taken() {
+fn full_metadata_volume_rejects_puts_not_deletes() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let file = cluster.write("in", &bytes(1, 1 << 20));
     cluster.put(&file, &["b/before"]);
 
-    let keep = |member: &str, reserve_bytes: i64| {
+    let set_reserve = |member: &str, reserve_bytes: i64| {
         cluster.reconfigure(member, |config| {
             section(config, "volume")
                 .insert("reserve_bytes".into(), reserve_bytes.to_string().into());
@@ -248,7 +252,7 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
         wmall(&["--config", &config, "-q", "put", &file, "b/other"])
     };
 
-    keep("metadata-1", 1 << 60);
+    set_reserve("metadata-1", 1 << 60);
     let named = |f: &Value| {
         f["what"]
             .as_str()
@@ -259,7 +263,7 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
     });
     cluster.put(&file, &["b/second"]);
 
-    keep("metadata-2", 1 << 60);
+    set_reserve("metadata-2", 1 << 60);
     let refused = |stderr: &str| {
         stderr.contains("error[cluster_full]")
             && stderr.contains("the metadata volume of metadata-")
@@ -286,10 +290,10 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
     cluster.run(&["layout", "stage", "data-1/disk-1", "--weight", "90"]);
     cluster.run(&["layout", "revert"]);
 
-    keep("metadata-2", 0);
+    set_reserve("metadata-2", 0);
     wait_until("everybody may write again", LONG, || {
         try_to_put().status.success()
     });
-    keep("metadata-1", 0);
+    set_reserve("metadata-1", 0);
     wait_until("the finding goes", LONG, || finding().is_none());
 }

@@ -11,7 +11,7 @@ use wmall_tests::{Cluster, Files, bytes, wmall};
 const LONG: Duration = Duration::from_secs(90);
 
 /// Puts and gets files until `stop` is set. Every call must succeed.
-fn serve(cluster: &Cluster, client: u64, stop: &AtomicBool) -> Files {
+fn run_client_load(cluster: &Cluster, client: u64, stop: &AtomicBool) -> Files {
     let mut files = Files::new();
     while !stop.load(Ordering::Relaxed) {
         let seed = 1000 * client + files.len() as u64;
@@ -24,7 +24,7 @@ fn serve(cluster: &Cluster, client: u64, stop: &AtomicBool) -> Files {
 
 #[test]
 #[ignore = "test-all"]
-fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty() {
+fn drain_and_reweight_under_load_fail_no_client() {
     // Pieces uploaded to a slot that has since moved are kept until their upload is too old to commit.
     let options = [
         "--metadata",
@@ -51,7 +51,7 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
         let clients = [1, 2, 3].map(|client| {
             let cluster = &cluster;
             let stop = &stop;
-            scope.spawn(move || serve(cluster, client, stop))
+            scope.spawn(move || run_client_load(cluster, client, stop))
         });
 
         cluster.run(&["node", "drain", "data-4", "--wait", "5min"]);
@@ -92,7 +92,7 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
 
 #[test]
 #[ignore = "test-all"]
-fn a_drain_that_cannot_end_is_refused_and_changes_nothing() {
+fn drain_without_destination_is_rejected() {
     let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "1", "--data", "3"]);
     cluster.put(&cluster.write("in", b"x"), &[]);
 
@@ -110,7 +110,7 @@ fn a_drain_that_cannot_end_is_refused_and_changes_nothing() {
 /// The fourth node has free space, but its zone already holds its share of each replica set.
 #[test]
 #[ignore = "test-all"]
-fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
+fn drain_that_breaks_zone_rule_is_rejected() {
     let cluster = Cluster::up_with(&[
         "--pgs",
         "1024",
@@ -139,7 +139,7 @@ fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
 /// completes once the affected file is purged.
 #[test]
 #[ignore = "test-all"]
-fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
+fn unreadable_piece_blocks_only_its_slot() {
     let options = [
         "--metadata",
         "1",
@@ -160,7 +160,7 @@ fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
     held.values()
         .find(|piece| piece.length == 64 << 10)
         .unwrap()
-        .rot();
+        .corrupt();
     cluster.devnet("start", "data-2", &[]);
 
     let job = cluster.json(&["node", "drain", "data-2"])["job"].to_string();
@@ -184,7 +184,7 @@ fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
     );
 
     let config = cluster.config();
-    let is_spoiled = |(cid, _): &(String, Vec<u8>)| {
+    let is_unreadable = |(cid, _): &(String, Vec<u8>)| {
         let got = wmall(&[
             "--config",
             &config,
@@ -196,17 +196,17 @@ fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
         ]);
         !got.status.success()
     };
-    let (spoiled, whole): (Files, Files) = files.into_iter().partition(is_spoiled);
+    let (unreadable, intact): (Files, Files) = files.into_iter().partition(is_unreadable);
     assert_eq!(
-        (spoiled.len(), whole.len()),
+        (unreadable.len(), intact.len()),
         (1, 3),
         "one chunk of one file"
     );
-    for (cid, content) in &whole {
+    for (cid, content) in &intact {
         cluster.assert_content(cid, content);
     }
 
-    cluster.run(&["rm", &spoiled[0].0, "--purge"]);
+    cluster.run(&["rm", &unreadable[0].0, "--purge"]);
     let done = cluster.json(&["job", "watch", &job, "--wait", "2min"]);
     assert_eq!(done["state"], "done");
     cluster.wait_status("it holds nothing", LONG, |s| {

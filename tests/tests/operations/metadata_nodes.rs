@@ -8,7 +8,7 @@ use wmall_tests::{Cluster, bytes, restore_member, wait_until, wmall, wmall_fails
 
 fn config_of(cluster: &Cluster, node: &str) -> String {
     cluster
-        .folder()
+        .devnet_dir()
         .join("nodes")
         .join(node)
         .join("metadata-node.toml")
@@ -16,14 +16,14 @@ fn config_of(cluster: &Cluster, node: &str) -> String {
         .to_string()
 }
 
-fn data_of(cluster: &Cluster, node: &str) -> PathBuf {
-    cluster.folder().join("nodes").join(node).join("data")
+fn data_directory(cluster: &Cluster, node: &str) -> PathBuf {
+    cluster.devnet_dir().join("nodes").join(node).join("data")
 }
 
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 
 #[test]
-fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_has_looked() {
+fn snapshot_restore_holds_deletion_until_allowed() {
     let cluster = Cluster::up_with(&[
         "--data",
         "3",
@@ -82,9 +82,9 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
 
     let content = std::fs::read(&snapshot).unwrap();
     for at in [0, 9, 20, content.len() / 2, content.len() - 1] {
-        let mut rotten = content.clone();
-        rotten[at] ^= 1;
-        let path = cluster.write("rotten.snap", &rotten);
+        let mut corrupt = content.clone();
+        corrupt[at] ^= 1;
+        let path = cluster.write("rotten.snap", &corrupt);
         assert_eq!(
             wmall_fails(&["meta", "snapshot", "verify", &path]).exit,
             1,
@@ -93,7 +93,7 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
     }
 
     MEMBERS.iter().for_each(|m| cluster.devnet("kill", m, &[]));
-    let mut life = None;
+    let mut incarnation = None;
     for member in MEMBERS {
         let config = config_of(&cluster, member);
         let refused = wmall_fails(&[
@@ -101,14 +101,14 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
         ]);
         assert!(refused.stderr.contains("not empty"), "{}", refused.stderr);
 
-        std::fs::remove_dir_all(data_of(&cluster, member)).unwrap();
+        std::fs::remove_dir_all(data_directory(&cluster, member)).unwrap();
         let mut foreign = content.clone();
         foreign[12] ^= 1;
         let foreign = cluster.write("foreign.snap", &foreign);
         wmall_fails(&["--config", &config, "meta", "snapshot", "restore", &foreign]);
 
-        life = restore_member(&config, &snapshot, life.as_deref());
-        assert!(life.is_some());
+        incarnation = restore_member(&config, &snapshot, incarnation.as_deref());
+        assert!(incarnation.is_some());
     }
 
     MEMBERS.iter().for_each(|m| cluster.devnet("start", m, &[]));
@@ -162,7 +162,7 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
 
 #[test]
 #[ignore = "test-all"]
-fn backups_are_written_by_the_clock_and_old_ones_go() {
+fn backups_are_periodic_and_pruned() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
 
@@ -208,7 +208,7 @@ fn backups_are_written_by_the_clock_and_old_ones_go() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed() {
+fn wiped_member_rejoins_and_membership_can_change() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let content = bytes(1, 1_000_000);
     let file = cluster.write("in", &content);
@@ -233,11 +233,11 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
 
     // The newest member counts towards a quorum: writes succeed with only it and one other member.
     let members = cluster.json(&["meta", "member", "ls"]);
-    let of = |id: u64| -> String {
+    let name_of = |id: u64| -> String {
         let member = members.as_array().unwrap().iter().find(|m| m["id"] == id);
         member.unwrap()["name"].as_str().unwrap().to_string()
     };
-    let newest = of(5);
+    let newest = name_of(5);
     let victim = MEMBERS.into_iter().find(|m| *m != newest).unwrap();
     cluster.devnet("kill", victim, &[]);
     cluster.run(&["bucket", "create", "b"]);
@@ -272,7 +272,7 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
 }
 
 /// Runs a command on a metadata node's data directory and parses its JSON output.
-fn on_folder(config: &str, args: &[&str]) -> Value {
+fn run_offline(config: &str, args: &[&str]) -> Value {
     let output = wmall(&[&["-o", "json", "--config", config], args].concat());
     assert!(
         output.status.success(),
@@ -283,7 +283,7 @@ fn on_folder(config: &str, args: &[&str]) -> Value {
 }
 
 /// Waits until `member` has replicated every committed entry.
-fn wait_for_all_at(cluster: &Cluster, member: &str) {
+fn wait_until_caught_up(cluster: &Cluster, member: &str) {
     let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
     cluster.wait_status(
         "the member has all there is",
@@ -301,7 +301,7 @@ fn wait_for_all_at(cluster: &Cluster, member: &str) {
 /// it.
 #[test]
 #[ignore = "test-all"]
-fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() {
+fn lost_majority_is_recovered_from_survivor() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let mut files = cluster.put_files(1..4, 300_000, &[]);
@@ -315,12 +315,12 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
     // The survivor is a follower, so it may hold entries without knowing that they were committed.
     let leader = cluster.leader();
     let survivor = MEMBERS.into_iter().find(|m| *m != leader).unwrap();
-    wait_for_all_at(&cluster, survivor);
+    wait_until_caught_up(&cluster, survivor);
     let lost: Vec<&str> = MEMBERS.into_iter().filter(|m| *m != survivor).collect();
     lost.iter().for_each(|m| cluster.devnet("kill", m, &[]));
     for member in &lost {
-        std::fs::remove_dir_all(data_of(&cluster, member)).unwrap();
-        std::fs::create_dir(data_of(&cluster, member)).unwrap();
+        std::fs::remove_dir_all(data_directory(&cluster, member)).unwrap();
+        std::fs::create_dir(data_directory(&cluster, member)).unwrap();
     }
 
     // While the survivor runs without a leader, it can save a local snapshot, but offline commands
@@ -338,7 +338,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
     );
     let config = config_of(&cluster, survivor);
     assert_eq!(
-        on_folder(&config, &["meta", "snapshot", "verify", &running])["files"],
+        run_offline(&config, &["meta", "snapshot", "verify", &running])["files"],
         4
     );
 
@@ -348,14 +348,14 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
 
     cluster.devnet("kill", survivor, &[]);
     let stopped = cluster.path("stopped.snap");
-    let saved = on_folder(&config, &["meta", "snapshot", "save", "--local", &stopped]);
+    let saved = run_offline(&config, &["meta", "snapshot", "save", "--local", &stopped]);
     assert_eq!(
         (&saved["files"], &saved["objects"]),
         (&4.into(), &1.into()),
         "{saved}"
     );
 
-    let told = on_folder(
+    let told = run_offline(
         &config,
         &["meta", "recover", "--from-survivor", "--dry-run"],
     );
@@ -375,7 +375,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         refused.stderr
     );
 
-    let recovered = on_folder(&config, &["meta", "recover", "--from-survivor", "--yes"]);
+    let recovered = run_offline(&config, &["meta", "recover", "--from-survivor", "--yes"]);
     let kept = PathBuf::from(recovered["kept"].as_str().unwrap());
     assert!(
         kept.join("born.json").exists(),
@@ -442,14 +442,14 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
 
 #[test]
 #[ignore = "test-all"]
-fn a_rotten_raft_log_is_refused_and_says_what_to_do() {
+fn corrupt_raft_log_is_rejected_with_remedy() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     for i in 0..20 {
         cluster.run(&["bucket", "create", &format!("b-{i}")]);
     }
 
     cluster.devnet("kill", "metadata-1", &[]);
-    let log = data_of(&cluster, "metadata-1").join("raft/0000000000.seg");
+    let log = data_directory(&cluster, "metadata-1").join("raft/0000000000.seg");
     let mut content = std::fs::read(&log).unwrap();
     content[200] ^= 1;
     std::fs::write(&log, content).unwrap();

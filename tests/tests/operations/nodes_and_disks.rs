@@ -11,7 +11,7 @@ use wmall_tests::{Cluster, Files, bytes, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(90);
 
-fn put_some(cluster: &Cluster) -> Files {
+fn put_sample_files(cluster: &Cluster) -> Files {
     cluster.put_files(1..5, 3 << 20, &["--chunk-size", "256K"])
 }
 
@@ -19,13 +19,13 @@ fn put_some(cluster: &Cluster) -> Files {
 /// change.
 #[test]
 #[ignore = "test-all"]
-fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
+fn job_pauses_resumes_cancels_and_survives_failover() {
     let cluster = Cluster::up_with(&["--data", "5", "--pgs", "256"]);
     // Move few slots at a time, so that the job can be paused while it is in progress.
     ["metadata-1", "metadata-2", "metadata-3"]
         .iter()
         .for_each(|member| cluster.limit_moves(member, 4));
-    let files = put_some(&cluster);
+    let files = put_sample_files(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
 
     let started = cluster.json(&["node", "drain", "data-2"]);
@@ -64,12 +64,12 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     };
     cluster.run(&["health", "mute", "JOBS_PAUSED", "--ttl", "1h"]);
     assert_eq!(muted(), Some(true), "shown, and not counted");
-    let is_well = || {
+    let is_healthy = || {
         wmall(&["--config", &cluster.config(), "health"])
             .status
             .success()
     };
-    wait_until("what is muted does not count", LONG, is_well);
+    wait_until("what is muted does not count", LONG, is_healthy);
 
     cluster.run(&["health", "unmute", "JOBS_PAUSED"]);
     assert_eq!(muted(), Some(false));
@@ -101,7 +101,7 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
         (&"done".into(), &0.into(), &0.into())
     );
     assert!(cluster.run(&["events"]).contains("job_done"));
-    assert_follows(&mut following);
+    assert_events_stream_in_order(&mut following);
 
     cluster.assert_refused(&["job", "cancel", "1"], 1, "precondition_failed");
     cluster.assert_refused(&["job", "show", "77"], 1, "not_found");
@@ -131,18 +131,18 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
 }
 
 /// Asserts that `events -f` prints every event once and in order, even across a leader change.
-fn assert_follows(following: &mut Child) {
+fn assert_events_stream_in_order(following: &mut Child) {
     let stdout = following.stdout.take().unwrap();
-    let (lines, read) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || {
         let events = serde_json::Deserializer::from_reader(stdout).into_iter::<Value>();
         events
             .map_while(Result::ok)
-            .try_for_each(|event| lines.send(event))
+            .try_for_each(|event| sender.send(event))
     });
 
     for number in 1.. {
-        let event = read.recv_timeout(LONG).expect("the next event");
+        let event = receiver.recv_timeout(LONG).expect("the next event");
         assert_eq!(event["number"], number, "{event}");
         if event["what"]["kind"] == "job_done" {
             break;
@@ -157,7 +157,7 @@ fn assert_follows(following: &mut Child) {
 /// the old disk is empty.
 #[test]
 #[ignore = "test-all: needs script"]
-fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
+fn disk_is_replaced_and_removed() {
     let cluster = Cluster::up_with(&[
         "--pgs",
         "1024",
@@ -168,10 +168,10 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
         "--disk-bytes",
         "512M",
     ]);
-    let files = put_some(&cluster);
-    let other = cluster.folder().join("second");
+    let files = put_sample_files(&cluster);
+    let other = cluster.devnet_dir().join("second");
     cluster.add_disk("data-1", "disk-2", &other, 512 << 20);
-    let small = cluster.folder().join("small");
+    let small = cluster.devnet_dir().join("small");
     cluster.add_disk("data-1", "disk-3", &small, 256 << 20);
 
     cluster.assert_refused(
@@ -309,9 +309,9 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_layout_is_staged_shown_and_applied_by_its_version() {
+fn layout_draft_is_applied_by_version() {
     let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "1", "--data", "5"]);
-    put_some(&cluster);
+    put_sample_files(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
 
     cluster.assert_refused(
@@ -376,10 +376,10 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
     );
 
     cluster.run(&["layout", "apply", "--draft", &draft, "--yes"]);
-    let foretold = slots(&staged, "draft_slots");
+    let predicted = slots(&staged, "draft_slots");
     cluster.wait_status("it is as was foretold", LONG, |s| {
         let now = disk(s, "data-1", "disk-1")["slots"].as_u64().unwrap();
-        is_at_rest(s) && now.abs_diff(foretold) <= foretold / 20 + 1
+        is_at_rest(s) && now.abs_diff(predicted) <= predicted / 20 + 1
     });
 
     // The new weight survives a restart.
@@ -395,7 +395,7 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
 /// rejected.
 #[test]
 #[ignore = "test-all"]
-fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
+fn node_is_not_replaced_during_maintenance() {
     let cluster = Cluster::up_with(&[
         "--pgs",
         "1024",
@@ -406,7 +406,7 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
         "--down-grace",
         "4s",
     ]);
-    put_some(&cluster);
+    put_sample_files(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
 
     cluster.run(&["node", "maintenance", "data-2", "--for", "10min"]);
@@ -450,10 +450,10 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
         .unwrap()
         .to_string();
     let views = cluster.json(&["chunk", "show", &chunk]);
-    let place = views[0]["pieces"][0]["node"].as_str().unwrap().to_string();
+    let holder = views[0]["pieces"][0]["node"].as_str().unwrap().to_string();
 
-    cluster.assert_refused(&["node", "maintenance", &place], 5, "unsafe");
-    cluster.run(&["node", "maintenance", &place, "--force"]);
+    cluster.assert_refused(&["node", "maintenance", &holder], 5, "unsafe");
+    cluster.run(&["node", "maintenance", &holder, "--force"]);
     cluster.assert_refused(&["node", "maintenance", "data-9"], 1, "not_found");
 }
 
@@ -461,7 +461,7 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
 /// hypothetical loss.
 #[test]
 #[ignore = "test-all"]
-fn grades_are_told_for_every_place() {
+fn redundancy_grades_are_reported_at_every_level() {
     let cluster = Cluster::up_with(&[
         "--pgs",
         "1024",
@@ -472,7 +472,7 @@ fn grades_are_told_for_every_place() {
         "--down-grace",
         "60s",
     ]);
-    let files = put_some(&cluster);
+    let files = put_sample_files(&cluster);
 
     let file = cluster.json(&["file", "show", &files[0].0]);
     assert_eq!(
@@ -542,7 +542,7 @@ fn grades_are_told_for_every_place() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_forecast_is_made_from_what_was_stored() {
+fn capacity_forecast_follows_usage() {
     let cluster = Cluster::up_with(&[
         "--pgs",
         "1024",

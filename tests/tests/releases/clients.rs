@@ -8,7 +8,7 @@ use wmall_tests::fixture::{V0_2_0, V0_3_0, built_release};
 use wmall_tests::{binary, repository};
 
 use super::*;
-use crate::chain::sdk::Installed;
+use crate::chain::sdk::InstalledSdks;
 
 const OPTIONS: &str =
     "--metadata 1 --data 3 --pgs 16 --validators 4 --segment-blocks 20 --merchants 2 --equity";
@@ -33,14 +33,14 @@ const RELEASE_0_2_0: Release = Release {
     programs: &["v0_2_0"],
     options: &[],
 };
-const LAST: Release = Release {
+const LATEST_RELEASE: Release = Release {
     commit: V0_3_0,
     protocol: 4,
     programs: &["v0_2_0", "v0_3_0"],
     options: &["--explorer"],
 };
 
-fn succeeds(command: &mut Command) {
+fn assert_succeeds(command: &mut Command) {
     let output = command.output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     assert!(
@@ -52,7 +52,7 @@ fn succeeds(command: &mut Command) {
 
 impl Release {
     fn start_cluster(&self, wmall: &Path) -> Cluster {
-        Cluster::up_by(wmall, &[], &[&words(OPTIONS), self.options].concat())
+        Cluster::up_with_binary(wmall, &[], &[&words(OPTIONS), self.options].concat())
     }
 
     fn run_scripts(&self, cluster: &Cluster, wmall: &Path, name: &str) {
@@ -64,19 +64,19 @@ impl Release {
                 script = script.replace(LISTS_RATES_STAFF, LISTS_OTHER_STAFF);
             }
 
-            succeeds(
+            assert_succeeds(
                 Command::new("bash")
                     .args(["-c", &script])
                     .arg(path)
                     .arg(wmall)
-                    .arg(cluster.folder())
+                    .arg(cluster.devnet_dir())
                     .arg(name)
                     .current_dir(&directory),
             );
         }
     }
 
-    fn run_python_and_typescript(&self, installed: &Installed<'_>, name: &str) {
+    fn run_python_and_typescript(&self, installed: &InstalledSdks<'_>, name: &str) {
         for program in self.programs {
             installed.shell(&format!(
                 r#"cp "$REPOSITORY"/tests/releases/{program}/program.* .
@@ -102,14 +102,14 @@ impl Release {
 
         self.run_scripts(cluster, &built.join("wmall"), "released");
         for program in self.programs {
-            succeeds(
+            assert_succeeds(
                 Command::new(built.join(program))
-                    .arg(cluster.folder())
+                    .arg(cluster.devnet_dir())
                     .arg("released"),
             );
         }
         self.run_python_and_typescript(
-            &Installed::from_source(cluster, &built.join("source")),
+            &InstalledSdks::from_source(cluster, &built.join("source")),
             "released",
         );
         both_releases_share_private_data(cluster, &built);
@@ -152,34 +152,34 @@ fn both_releases_share_private_data(cluster: &Cluster, release: &Path) {
         .args(["-exc", script])
         .current_dir(cluster.path(""))
         .env("WMALL_CONFIG", cluster.config());
-    succeeds(shell.env("OLD", release.join("wmall")).env("NEW", binary()));
+    assert_succeeds(shell.env("OLD", release.join("wmall")).env("NEW", binary()));
 }
 
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
 fn released_programs_and_clients_work_on_a_new_chain() {
-    let cluster = &LAST.start_cluster(&binary());
-    LAST.run_scripts(cluster, &binary(), "current");
+    let cluster = &LATEST_RELEASE.start_cluster(&binary());
+    LATEST_RELEASE.run_scripts(cluster, &binary(), "current");
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(v0_2_0::program::run(&cluster.folder(), "current"));
-    runtime.block_on(v0_3_0::program::run(&cluster.folder(), "current"));
-    let installed = Installed::from_source(cluster, repository());
-    LAST.run_python_and_typescript(&installed, "current");
+    runtime.block_on(v0_2_0::program::run(&cluster.devnet_dir(), "current"));
+    runtime.block_on(v0_3_0::program::run(&cluster.devnet_dir(), "current"));
+    let installed = InstalledSdks::from_source(cluster, repository());
+    LATEST_RELEASE.run_python_and_typescript(&installed, "current");
 
     let names = installed
         .shell(r#"python "$REPOSITORY/tests/compat/python_names.py"; node "$REPOSITORY/tests/compat/typescript_names.mjs""#);
     let names = names.lines().map(String::from).collect();
-    for release in LAST.programs {
+    for release in LATEST_RELEASE.programs {
         assert_offers(&names, &format!("{release}/sdk-names.txt"));
     }
 
-    LAST.run_real_clients(cluster);
+    LATEST_RELEASE.run_real_clients(cluster);
 }
 
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
 fn released_clients_work_after_their_chain_is_upgraded() {
-    LAST.run_real_clients_across_an_upgrade();
+    LATEST_RELEASE.run_real_clients_across_an_upgrade();
 }
 
 #[test]
@@ -200,12 +200,12 @@ fn soak_health_reports_a_validator_of_0_2_0_on_a_new_chain() {
     ));
 
     cluster.devnet("stop", "validator-4", &[]);
-    succeeds(
+    assert_succeeds(
         Command::new(release.join("wmall"))
             .args(words("devnet start validator-4 --wipe --dir"))
-            .arg(cluster.folder()),
+            .arg(cluster.devnet_dir()),
     );
-    cluster.wait_answer(&["health"], "the validator is reported", LONG, |health| {
+    cluster.wait_json(&["health"], "the validator is reported", LONG, |health| {
         health.to_string().contains("VALIDATOR_OUTDATED")
     });
 

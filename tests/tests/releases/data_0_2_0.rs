@@ -4,7 +4,7 @@
 use wmall_tests::s3::S3;
 
 use super::*;
-use crate::chain::assets::{User, assert_says};
+use crate::chain::assets::{User, assert_contains};
 use crate::chain::till::{Connector, card};
 
 fn read_attributes_and_complete_the_upload(cluster: &Cluster) {
@@ -28,7 +28,7 @@ fn read_attributes_and_complete_the_upload(cluster: &Cluster) {
 
 fn read_and_extend_private_data(cluster: &Cluster) {
     cluster.run(&["seal", "rotate", "sealed"]);
-    cluster.put(&saved(cluster, "content"), &["sealed/new"]);
+    cluster.put(&saved_path(cluster, "content"), &["sealed/new"]);
     for (name, last) in [
         ("sealed/first", 100),
         ("sealed/订单", 200),
@@ -37,7 +37,7 @@ fn read_and_extend_private_data(cluster: &Cluster) {
         cluster.assert_content(name, &numbers(last));
     }
 
-    let bank = saved(cluster, "bank.key");
+    let bank = saved_path(cluster, "bank.key");
     let genesis = cluster.path("net/genesis");
     for command in [
         format!(
@@ -46,7 +46,7 @@ fn read_and_extend_private_data(cluster: &Cluster) {
         ),
         format!(
             "private verify {} --genesis {genesis}",
-            saved(cluster, "disclosure")
+            saved_path(cluster, "disclosure")
         ),
     ] {
         let out = cluster.path("record");
@@ -55,7 +55,7 @@ fn read_and_extend_private_data(cluster: &Cluster) {
         fs::remove_file(out).unwrap();
     }
 
-    assert_says(
+    assert_contains(
         &cluster.run(&["hidden", "balance", "--key", &bank]),
         "12.50",
     );
@@ -89,7 +89,7 @@ fn rebuild_and_extend_the_channel(cluster: &Cluster) {
         log.contains("replayed blocks from the archive")
     });
 
-    let bank = saved(cluster, "bank.key");
+    let bank = saved_path(cluster, "bank.key");
     channel(&format!(
         "chain transfer {} 1 --key {bank}",
         saved_text(cluster, "payee.account")
@@ -101,7 +101,7 @@ fn rebuild_and_extend_the_channel(cluster: &Cluster) {
 
 fn unlock_the_keystore(cluster: &Cluster) {
     let key = wmall_chain_api::KeyFile::unseal(
-        saved(cluster, "wallet.keystore").as_ref(),
+        saved_path(cluster, "wallet.keystore").as_ref(),
         "fixture passphrase",
     );
     let account = cluster.json(&["chain", "account", &key.unwrap().account().address()]);
@@ -128,7 +128,7 @@ pub(super) fn read_and_extend(cluster: &Cluster) {
 #[test]
 #[ignore = "test-all"]
 fn cluster_is_read_upgraded_extended_and_restored() {
-    let Restored { cluster, .. } = &Restored::start("v0_2_0");
+    let RestoredCluster { cluster, .. } = &RestoredCluster::start("v0_2_0");
     read_and_extend_the_store(cluster);
     read_and_extend_the_chain(cluster);
 

@@ -4,12 +4,12 @@
 use std::process::Command;
 
 use serde_json::json;
-use wmall_tests::anvil::{self, Running};
+use wmall_tests::anvil::{self, KillOnDrop};
 use wmall_tests::binary;
 use wmall_tests::s3::S3;
 
 use super::*;
-use crate::chain::assets::assert_says;
+use crate::chain::assets::assert_contains;
 use crate::chain::explorer::in_browser;
 
 /// The protocol version that the recorded chain runs.
@@ -20,7 +20,7 @@ const POINT: u64 = 1;
 const TEA: u64 = 2;
 
 fn saved_user(cluster: &Cluster, name: &str) -> User {
-    User::of(cluster, saved(cluster, &format!("{name}.key")))
+    User::of(cluster, saved_path(cluster, &format!("{name}.key")))
 }
 
 fn assert_versions_and_locks(cluster: &Cluster) {
@@ -53,16 +53,16 @@ fn read_the_moved_bucket_and_continue_its_mirror(cluster: &Cluster) {
         cluster.json(&words("file show moved/first"))["pool"],
         "rs-2-1"
     );
-    assert_says(&cluster.run(&words("bucket lifecycle ls moved")), "logs/");
-    cluster.wait_answer(&["health"], "the registered mirror lags", LONG, |health| {
+    assert_contains(&cluster.run(&words("bucket lifecycle ls moved")), "logs/");
+    cluster.wait_json(&["health"], "the registered mirror lags", LONG, |health| {
         health.to_string().contains("MIRROR_BEHIND")
     });
 
-    cluster.put(&saved(cluster, "content"), &["moved/second"]);
+    cluster.put(&saved_path(cluster, "content"), &["moved/second"]);
     let output = Command::new(binary())
         .args(words("-o json mirror moved copy"))
         .env("WMALL_CONFIG", cluster.config())
-        .env("CACHE_DIRECTORY", saved(cluster, "cache"))
+        .env("CACHE_DIRECTORY", saved_path(cluster, "cache"))
         .output()
         .unwrap();
     let pass: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -139,7 +139,7 @@ fn drain_the_evm_queues(cluster: &Cluster) {
         "--config {} evm gateway run",
         cluster.path("coins/evm.toml")
     );
-    let _gateway = Running(
+    let _gateway = KillOnDrop(
         Command::new(binary())
             .args(words(&command))
             .spawn()
@@ -174,7 +174,7 @@ fn drain_the_evm_queues(cluster: &Cluster) {
 
 #[test]
 fn cluster_is_read_upgraded_extended_and_restored() {
-    let Restored { cluster, .. } = &Restored::start("v0_3_0");
+    let RestoredCluster { cluster, .. } = &RestoredCluster::start("v0_3_0");
     read_and_extend_the_store(cluster);
     read_and_extend_the_chain(cluster);
 
@@ -193,7 +193,7 @@ fn cluster_is_read_upgraded_extended_and_restored() {
 #[test]
 #[ignore = "test-all: needs anvil and Chromium"]
 fn evm_queues_and_phones_continue_after_the_upgrade() {
-    let Restored { cluster, .. } = &Restored::start("v0_3_0");
+    let RestoredCluster { cluster, .. } = &RestoredCluster::start("v0_3_0");
     upgrade_from(cluster, PROTOCOL);
 
     drain_the_evm_queues(cluster);

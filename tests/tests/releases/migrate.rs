@@ -67,7 +67,7 @@ fn assert_migrated(cluster: &Cluster) {
 
 #[test]
 #[ignore = "test-all"]
-fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
+fn migration_rejects_wrong_bytes_and_resumes() {
     let cluster = new_cluster();
     let root = tempfile::tempdir().unwrap();
     unpack("format_1", root.path());
@@ -141,7 +141,7 @@ fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
 
 #[test]
 #[ignore = "test-all"]
-fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
+fn old_format_is_rejected_and_left_untouched() {
     let root = tempfile::tempdir().unwrap();
     unpack("format_1", root.path());
     let path = |name: &str| root.path().join(name).display().to_string();

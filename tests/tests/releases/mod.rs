@@ -45,7 +45,7 @@ use std::time::Duration;
 use serde_json::Value;
 use wmall_ledger::NEWEST_PROTOCOL;
 use wmall_tests::chain::ChainUsers;
-use wmall_tests::fixture::{Restored, release_file, unpack};
+use wmall_tests::fixture::{RestoredCluster, release_file, unpack};
 use wmall_tests::surface::surface;
 use wmall_tests::{Cluster, numbers, restore_member, wait_until, wmall};
 
@@ -54,13 +54,13 @@ use crate::chain::points::words;
 
 const LONG: Duration = Duration::from_secs(120);
 
-/// Returns the path of a file in the release fixture's `saved` directory.
-fn saved(cluster: &Cluster, name: &str) -> String {
+/// Returns the path of a file in the release fixture's `saved_path` directory.
+fn saved_path(cluster: &Cluster, name: &str) -> String {
     cluster.path(&format!("saved/{name}"))
 }
 
 fn saved_text(cluster: &Cluster, name: &str) -> String {
-    fs::read_to_string(saved(cluster, name))
+    fs::read_to_string(saved_path(cluster, name))
         .unwrap()
         .trim()
         .into()
@@ -81,13 +81,13 @@ fn read_and_extend_the_store(cluster: &Cluster) {
         "verify-proof",
         "--cid",
         &saved_text(cluster, "pinned.cid"),
-        &saved(cluster, "proof.json"),
+        &saved_path(cluster, "proof.json"),
     ]);
 
     let as_alice = |name| {
         wmall(&[
             "--config",
-            &saved(cluster, "alice/client.toml"),
+            &saved_path(cluster, "alice/client.toml"),
             "get",
             name,
             "-O",
@@ -106,7 +106,7 @@ fn read_and_extend_the_store(cluster: &Cluster) {
 
 fn read_and_extend_the_chain(cluster: &Cluster) {
     let payee = saved_text(cluster, "payee.account");
-    let sealed = saved(cluster, "payee.pem");
+    let sealed = saved_path(cluster, "payee.pem");
     let unsealed = cluster.path("payee.key");
     cluster.run(&[
         "chain",
@@ -115,15 +115,15 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
         &sealed,
         &unsealed,
         "--passphrase-file",
-        &saved(cluster, "passphrase"),
+        &saved_path(cluster, "passphrase"),
     ]);
     assert_eq!(
         cluster.json(&["chain", "key", "show", &unsealed])["account"],
         payee
     );
 
-    let export = saved(cluster, "export");
-    let checkpoint = saved(cluster, "checkpoint");
+    let export = saved_path(cluster, "export");
+    let checkpoint = saved_path(cluster, "checkpoint");
     cluster.run(&[
         "chain",
         "verify",
@@ -141,13 +141,13 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
         "chain",
         "transfer",
         "--key",
-        &saved(cluster, "payee.key"),
+        &saved_path(cluster, "payee.key"),
         &"1".repeat(64),
         "3",
     ];
     let height = cluster.json(&transfer)["height"].as_u64().unwrap();
     let is_archived = |status: &Value| status["persisted_height"].as_u64() >= Some(height);
-    cluster.wait_answer(
+    cluster.wait_json(
         &["chain", "status"],
         "the new block is archived",
         LONG,
@@ -170,7 +170,7 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
 }
 
 fn wait_for_protocol(cluster: &Cluster, protocol: u16) {
-    cluster.wait_answer(
+    cluster.wait_json(
         &["chain", "status"],
         "the protocol is in force",
         LONG,
@@ -210,11 +210,11 @@ fn assert_offers(offered: &BTreeSet<String>, list: &str) {
 }
 
 fn restore_the_backup(cluster: &Cluster) {
-    let backup = saved(cluster, "backup.snap");
+    let backup = saved_path(cluster, "backup.snap");
     cluster.run(&["meta", "snapshot", "verify", &backup]);
 
     cluster.devnet("stop", "metadata-1", &[]);
-    fs::remove_dir_all(cluster.folder().join("nodes/metadata-1/data")).unwrap();
+    fs::remove_dir_all(cluster.devnet_dir().join("nodes/metadata-1/data")).unwrap();
     restore_member(
         &cluster.node_config("metadata-1").display().to_string(),
         &backup,
@@ -234,8 +234,8 @@ fn restore_the_backup(cluster: &Cluster) {
 
 #[test]
 #[ignore = "test-all"]
-fn a_cluster_of_format_2_is_read_extended_and_restored() {
-    let Restored { cluster, .. } = &Restored::start("format_2");
+fn format_2_cluster_is_read_extended_and_restored() {
+    let RestoredCluster { cluster, .. } = &RestoredCluster::start("format_2");
     read_and_extend_the_store(cluster);
     read_and_extend_the_chain(cluster);
 
@@ -262,7 +262,7 @@ fn a_cluster_of_format_2_is_read_extended_and_restored() {
 /// With `WMALL_RECORD=FILE`, this records the interface of the binary under test instead of checking it.
 #[test]
 #[ignore = "test-all"]
-fn nothing_that_a_release_offered_has_disappeared() {
+fn released_interfaces_still_exist() {
     let cluster = Cluster::up_with(&words(
         "--metadata 1 --data 3 --pgs 16 --validators 4 --gateway",
     ));
@@ -318,7 +318,7 @@ fn configurations_of_format_1_keep_their_meaning() {
 }
 
 #[test]
-fn the_version_names_the_release_and_the_commit() {
+fn version_names_release_and_commit() {
     let version = String::from_utf8(wmall(&["--version"]).stdout).unwrap();
     assert!(
         version.starts_with(concat!("wmall ", env!("CARGO_PKG_VERSION"), " (")),

@@ -37,7 +37,7 @@ impl OlderNode {
     }
 
     /// Starts a node with the real binary of an earlier release.
-    fn of(program: &Path, cluster: &Cluster, node: &str) -> Self {
+    fn spawn_released(program: &Path, cluster: &Cluster, node: &str) -> Self {
         let mut command = Command::new(program);
         command
             .arg("--config")
@@ -47,7 +47,7 @@ impl OlderNode {
     }
 
     fn run(mut command: Command, cluster: &Cluster, node: &str) -> Self {
-        let log = cluster.folder().join(format!("logs/older-{node}.log"));
+        let log = cluster.devnet_dir().join(format!("logs/older-{node}.log"));
         command
             .stdout(Stdio::null())
             .stderr(std::fs::File::create(&log).unwrap());
@@ -66,7 +66,7 @@ impl OlderNode {
     }
 
     /// Waits for the process to exit and returns its stderr.
-    fn ended(mut self) -> String {
+    fn wait_for_exit(mut self) -> String {
         wait_until("the earlier release is refused", LONG, || {
             self.child.try_wait().unwrap().is_some()
         });
@@ -85,30 +85,32 @@ impl Drop for OlderNode {
 /// unavailable.
 fn wait_for_level(cluster: &Cluster, node: &str, level: u64) {
     cluster.wait_status("the node is back, with its release", LONG, |s| {
-        let knows = |of: &Value| {
-            of["release"]["newest_level"] == level && of["silent_ms"].as_u64() < Some(2000)
+        let reports_level = |process: &Value| {
+            process["release"]["newest_level"] == level
+                && process["silent_ms"].as_u64() < Some(2000)
         };
         let members = s["members"].as_array().unwrap();
         match members.iter().find(|m| m["name"] == node) {
-            Some(member) => knows(member),
+            Some(member) => reports_level(member),
             None => {
-                knows(status::node(s, node)) && status::chunks(s, &["danger", "unavailable"]) == 0
+                reports_level(status::node(s, node))
+                    && status::chunks(s, &["danger", "unavailable"]) == 0
             }
         }
     });
 }
 
 /// Stops the load on drop, even if the test panics. The thread scope would otherwise wait for it forever.
-struct Stops<'a>(&'a AtomicBool);
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Stops<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
 
 /// Runs puts, gets and transactions until `stop` is set, counting the rounds. Each must succeed.
-fn load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
+fn run_load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
     let config = cluster.config();
     let run = |args: &[&str]| {
         let output = wmall(&[&["--config", &config, "-q", "--timeout", "60s"], args].concat());
@@ -147,9 +149,9 @@ fn under_load(rules: [&str; 4], replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cl
     let stop = AtomicBool::new(false);
     let rounds = AtomicU64::new(0);
     std::thread::scope(|scope| {
-        let _stops = Stops(&stop);
-        let load = scope.spawn(|| load(&cluster, &stop, &rounds));
-        let goes_on = || {
+        let _stops = StopOnDrop(&stop);
+        let load = scope.spawn(|| run_load(&cluster, &stop, &rounds));
+        let wait_for_load = || {
             let before = rounds.load(Ordering::Relaxed);
             wait_until("puts, gets and transactions go on", LONG, || {
                 rounds.load(Ordering::Relaxed) > before + 2 || load.is_finished()
@@ -157,8 +159,8 @@ fn under_load(rules: [&str; 4], replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cl
         };
 
         cluster.run(&["node", "drain", "data-4", "--yes"]);
-        replace(&cluster, &goes_on);
-        goes_on();
+        replace(&cluster, &wait_for_load);
+        wait_for_load();
         stop.store(true, Ordering::Relaxed);
         load.join().unwrap();
     });
@@ -192,22 +194,22 @@ fn drop_units(path: &Path) {
 
 /// Rolls every node back to the real binary of an earlier release, one at a time, and then upgrades
 /// them again as an operator would. Repeats this `cycles` times, and finalizes the upgrade.
-fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, goes_on: &dyn Fn()) {
+fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, wait_for_load: &dyn Fn()) {
     let program = release.join("wmall");
     let nodes = cluster.nodes();
     for _ in 0..cycles {
         let mut older = Vec::new();
         for node in &nodes {
             cluster.devnet("stop", node, &[]);
-            older.push(OlderNode::of(&program, cluster, node));
-            goes_on();
+            older.push(OlderNode::spawn_released(&program, cluster, node));
+            wait_for_load();
             cluster.wait_status("all pieces are back", LONG, is_at_rest);
         }
 
         for (node, older) in nodes.iter().zip(older) {
             older.stop();
             cluster.devnet("start", node, &[]);
-            goes_on();
+            wait_for_load();
             cluster.wait_status("all pieces are back", LONG, is_at_rest);
         }
     }
@@ -223,8 +225,8 @@ fn last_release_is_rolled_back_and_upgraded_under_load() {
         return;
     };
     let rules = ["--feature-level", "7", "--protocol", "4"];
-    under_load(rules, |cluster, goes_on| {
-        roll_back_and_forth(&release, 1, cluster, goes_on)
+    under_load(rules, |cluster, wait_for_load| {
+        roll_back_and_forth(&release, 1, cluster, wait_for_load)
     });
 }
 
@@ -235,8 +237,8 @@ fn soak_cluster_of_0_2_0_is_upgraded_under_load() {
         return;
     };
     let rules = ["--feature-level", "6", "--protocol", "3"];
-    under_load(rules, |cluster, goes_on| {
-        roll_back_and_forth(&release, 2, cluster, goes_on)
+    under_load(rules, |cluster, wait_for_load| {
+        roll_back_and_forth(&release, 2, cluster, wait_for_load)
     });
 }
 
@@ -246,8 +248,8 @@ fn soak_cluster_of_format_2_is_upgraded_under_load() {
     let Some(release) = built_release(FORMAT_2) else {
         return;
     };
-    under_load(FIRST_RULES, |cluster, goes_on| {
-        drop_units(&cluster.folder().join("genesis/chain.toml"));
+    under_load(FIRST_RULES, |cluster, wait_for_load| {
+        drop_units(&cluster.devnet_dir().join("genesis/chain.toml"));
         // Remove the devnet settings that the format 2 release does not know.
         for config in cluster.nodes().iter().map(|node| cluster.node_config(node)) {
             let mut table: toml::Table = std::fs::read_to_string(&config).unwrap().parse().unwrap();
@@ -258,13 +260,13 @@ fn soak_cluster_of_format_2_is_upgraded_under_load() {
             std::fs::write(config, table.to_string()).unwrap();
         }
 
-        roll_back_and_forth(&release, 2, cluster, goes_on);
+        roll_back_and_forth(&release, 2, cluster, wait_for_load);
     });
 }
 
 #[test]
 #[ignore = "test-all"]
-fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
+fn releases_coexist_until_upgrade_is_finalized() {
     let cluster = under_load(FIRST_RULES, |cluster, _| {
         // Roll each node back to the earlier release and upgrade it again, one at a time.
         for node in [
@@ -367,7 +369,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     // After finalizing, no role can be rolled back.
     for node in ["validator-1", "data-1", "metadata-1"] {
         cluster.devnet("stop", node, &[]);
-        let why = OlderNode::spawn(&cluster, node).ended();
+        let why = OlderNode::spawn(&cluster, node).wait_for_exit();
         assert!(
             why.contains(&format!("{node} runs release"))
                 && why.contains(&format!("at level {NEWEST}")),

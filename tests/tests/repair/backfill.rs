@@ -36,8 +36,8 @@ fn two_damaged_pools_heal_each_other() {
     };
     let before = pieces();
     assert_eq!(before.len(), 4);
-    before[0].rot();
-    before[3].rot();
+    before[0].corrupt();
+    before[3].corrupt();
 
     wait_until("both pieces are written again", LONG, || {
         let after = pieces();
@@ -50,7 +50,7 @@ fn two_damaged_pools_heal_each_other() {
 }
 
 #[test]
-fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
+fn dead_nodes_are_replaced_one_after_another() {
     let cluster = Cluster::up_with(&[
         "--metadata",
         "1",
@@ -101,7 +101,7 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_node_that_is_back_within_the_grace_moves_nothing() {
+fn outage_within_grace_period_moves_nothing() {
     let cluster = Cluster::up_with(&[
         "--pgs",
         "1024",
@@ -147,7 +147,7 @@ fn a_node_that_is_back_within_the_grace_moves_nothing() {
 /// nodes together.
 #[test]
 #[ignore = "test-all"]
-fn backfill_goes_on_after_every_crash() {
+fn backfill_resumes_after_every_crash() {
     let cluster = Cluster::up_with(&[
         "--data",
         "7",
@@ -211,7 +211,7 @@ fn backfill_goes_on_after_every_crash() {
 /// rather than dead disks.
 #[test]
 #[ignore = "test-all"]
-fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
+fn mass_outage_halts_repair_unless_overridden() {
     let cluster = Cluster::up_with(&[
         "--metadata",
         "1",

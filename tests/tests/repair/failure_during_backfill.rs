@@ -13,7 +13,7 @@ use crate::objects::lifecycle::words;
 const LONG: Duration = Duration::from_secs(90);
 
 /// Kills a second node when about `percent` percent of the first node's slots have been rebuilt.
-fn a_second_dies(percent: u64) {
+fn kill_second_node_during_rebuild(percent: u64) {
     let cluster = Cluster::up_with(&words(
         "--metadata 1 --data 8 --down-grace 4s --pgs 128 --scheme 3x --scheme rs:4+2",
     ));
@@ -28,16 +28,16 @@ fn a_second_dies(percent: u64) {
     let files = [put(1..7, "3x"), put(7..13, "rs:4+2")].concat();
     cluster.wait_status("everything is stable", LONG, all_stable);
 
-    let of_first = slots(&cluster.json(&["status"]), "data-1");
+    let initial_slots = slots(&cluster.json(&["status"]), "data-1");
     cluster.devnet("kill", "data-1", &[]);
     let moving = |s: &Value| s["repair"]["moving"].as_u64().unwrap_or(0);
     cluster.wait_status("substitutes are being filled", LONG, |s| {
         let left = slots(s, "data-1");
-        let arrived = of_first - left;
+        let arrived = initial_slots - left;
         // A slow poll may find the backfill already finished. A failure right after that must be harmless
         // too.
         (moving(s) > 0 || left == 0)
-            && arrived.saturating_sub(moving(s)) * 100 >= of_first * (percent - 10)
+            && arrived.saturating_sub(moving(s)) * 100 >= initial_slots * (percent - 10)
     });
 
     cluster.devnet("kill", "data-2", &[]);
@@ -54,9 +54,9 @@ fn a_second_dies(percent: u64) {
 
 #[test]
 #[ignore = "test-all"]
-fn replicas_and_shards_survive_at_each_stage_of_the_rebuild() {
+fn second_failure_during_rebuild_loses_nothing() {
     for percent in [10, 50, 90] {
-        a_second_dies(percent);
+        kill_second_node_during_rebuild(percent);
     }
 }
 
@@ -64,7 +64,7 @@ fn replicas_and_shards_survive_at_each_stage_of_the_rebuild() {
 /// first.
 #[test]
 #[ignore = "test-all"]
-fn what_is_in_danger_is_made_anew_before_what_is_not() {
+fn endangered_chunks_are_rebuilt_first() {
     let options = [
         "--metadata",
         "1",
@@ -97,7 +97,7 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
         .for_each(|node| cluster.devnet("kill", node, &[]));
 
     // Returns the placement groups in danger, and the other groups that still have a slot on a dead node.
-    let look = || -> (BTreeSet<u64>, BTreeSet<u64>) {
+    let poll_groups = || -> (BTreeSet<u64>, BTreeSet<u64>) {
         let groups = cluster.json(&["pg", "ls", "p"]);
         let mut danger = BTreeSet::new();
         let mut warning = BTreeSet::new();
@@ -113,30 +113,30 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
         (danger, warning)
     };
 
-    let mut first = look();
+    let mut first = poll_groups();
     wait_until("they are missed", LONG, || {
-        first = look();
+        first = poll_groups();
         !first.0.is_empty()
     });
 
     // The last poll that shows any danger reveals how much other work was done before the danger ended. If no
     // poll caught the repair in progress, use the first one that shows no danger.
-    let mut last = first.clone();
-    let mut over = first.clone();
+    let mut last_with_danger = first.clone();
+    let mut latest = first.clone();
     wait_until("nothing is in danger any more", LONG, || {
-        over = look();
-        if !over.0.is_empty() {
-            last = over.clone();
+        latest = poll_groups();
+        if !latest.0.is_empty() {
+            last_with_danger = latest.clone();
         }
-        over.0.is_empty()
+        latest.0.is_empty()
     });
 
-    let then = if last.0.len() < first.0.len() {
-        last
+    let sample = if last_with_danger.0.len() < first.0.len() {
+        last_with_danger
     } else {
-        over
+        latest
     };
-    let waiting = first.1.intersection(&then.1).count();
+    let waiting = first.1.intersection(&sample.1).count();
     assert!(first.0.len() > 5 && first.1.len() > 50, "{first:?}");
     assert!(
         waiting * 2 > first.1.len(),

@@ -10,8 +10,8 @@ use wmall_tests::{Cluster, bytes, restore_member, wait_until};
 use wmall_transport::{Endpoint, Identity, Target};
 
 /// Returns whether every piece on a data node's only disk is marked as committed.
-fn knows_of_all_commits(cluster: &Cluster, node: &str) -> bool {
-    let identity = Identity::load(&cluster.folder().join("identities/admin")).unwrap();
+fn all_pieces_are_committed(cluster: &Cluster, node: &str) -> bool {
+    let identity = Identity::load(&cluster.devnet_dir().join("identities/admin")).unwrap();
     let address = cluster.address(node).parse().unwrap();
     let target = Target {
         role: Role::Data,
@@ -42,12 +42,12 @@ fn knows_of_all_commits(cluster: &Cluster, node: &str) -> bool {
 
 #[test]
 #[ignore = "test-all"]
-fn every_committed_file_comes_back_from_data_nodes_alone() {
+fn committed_files_are_recovered_from_data_nodes() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4", "--pgs", "64"]);
     cluster.run(&["bucket", "create", "b"]);
 
-    const M: usize = 1 << 20;
-    let log = bytes(5, 9 * M);
+    const MIB: usize = 1 << 20;
+    let log = bytes(5, 9 * MIB);
     let contents: Vec<(Vec<u8>, &[&str])> = vec![
         (Vec::new(), &[]),
         (bytes(1, 1000), &[]),
@@ -55,7 +55,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         (bytes(3, 70_000), &["b/named"]),
         (bytes(4, 60_000), &["--chunk-size", "1M"]),
         // This file equals the first chunk of the next one, and only its ID identifies it as a separate file.
-        (log[..4 * M].to_vec(), &[]),
+        (log[..4 * MIB].to_vec(), &[]),
         (log.clone(), &[]),
         // More chunks than fit in one commit, so that its manifest has several blocks.
         (bytes(6, 4100 * (64 << 10) + 77), &["--chunk-size", "64K"]),
@@ -71,14 +71,20 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     cluster.run(&["put", &cluster.write("gone", &bytes(7, 50_000)), "b/gone"]);
     cluster.run(&["rm", "b/gone", "--purge"]);
 
-    let kept = |node: &str| cluster.folder().join("nodes").join(node).join("disk-1/map");
+    let cached_map = |node: &str| {
+        cluster
+            .devnet_dir()
+            .join("nodes")
+            .join(node)
+            .join("disk-1/map")
+    };
     wait_until("data nodes keep the map", Duration::from_secs(20), || {
-        (1..=4).all(|i| kept(&format!("data-{i}")).exists())
+        (1..=4).all(|i| cached_map(&format!("data-{i}")).exists())
     });
     wait_until(
         "data nodes know of the commits",
         Duration::from_secs(20),
-        || (1..=4).all(|i| knows_of_all_commits(&cluster, &format!("data-{i}"))),
+        || (1..=4).all(|i| all_pieces_are_committed(&cluster, &format!("data-{i}"))),
     );
 
     // Stop the data nodes cleanly. A kill would lose unflushed index changes, including the latest commit
@@ -93,9 +99,9 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     }
 
     let metadata: Vec<String> = (1..=3).map(|i| format!("metadata-{i}")).collect();
-    let folder = |node: &str| -> PathBuf { cluster.folder().join("nodes").join(node) };
+    let node_directory = |node: &str| -> PathBuf { cluster.devnet_dir().join("nodes").join(node) };
     for node in &metadata {
-        std::fs::remove_dir_all(folder(node).join("data")).unwrap();
+        std::fs::remove_dir_all(node_directory(node).join("data")).unwrap();
     }
 
     // One data node stays down, which three replicas can tolerate.
@@ -140,13 +146,13 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     // Every piece was marked as committed, even on nodes that were stopped right afterwards.
     assert_eq!(rebuilt["uncertain"], 0, "{rebuilt}");
 
-    let mut life = None;
+    let mut incarnation = None;
     for node in &metadata {
-        let config = folder(node)
+        let config = node_directory(node)
             .join("metadata-node.toml")
             .display()
             .to_string();
-        life = restore_member(&config, &file, life.as_deref());
+        incarnation = restore_member(&config, &file, incarnation.as_deref());
     }
     for node in &metadata {
         cluster.devnet("start", node, &[]);
@@ -193,10 +199,10 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     cluster.run(&["meta", "allow-deletion"]);
     cluster.run(&["bucket", "create", "b"]);
     cluster.put(
-        &cluster.write("new", &bytes(8, 10 * M)),
+        &cluster.write("new", &bytes(8, 10 * MIB)),
         &["b/new", "--ack", "all"],
     );
-    cluster.assert_content("b/new", &bytes(8, 10 * M));
+    cluster.assert_content("b/new", &bytes(8, 10 * MIB));
 
     let saved = cluster.path("after.snap");
     cluster.run(&["meta", "snapshot", "save", &saved]);

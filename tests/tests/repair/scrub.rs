@@ -9,14 +9,17 @@ use crate::objects::lifecycle::words;
 const LONG: Duration = Duration::from_secs(90);
 
 /// Corrupts every hundredth piece on a stopped node's disk, starting with the first. Returns how many.
-fn rot(cluster: &Cluster, node: &str) -> usize {
+fn corrupt_pieces(cluster: &Cluster, node: &str) -> usize {
     let held = segments::pieces(&cluster.disk(node));
-    held.values().step_by(100).map(segments::Piece::rot).count()
+    held.values()
+        .step_by(100)
+        .map(segments::Piece::corrupt)
+        .count()
 }
 
 #[test]
 #[ignore = "test-all"]
-fn rotten_replicas_and_shards_are_all_found_and_healed() {
+fn scrub_repairs_corrupt_replicas_and_shards() {
     let cluster = Cluster::up_with(&words(
         "--metadata 1 --data 7 --scrub-pass 6s --pgs 64 --scheme 3x --scheme rs:4+2",
     ));
@@ -46,13 +49,14 @@ fn rotten_replicas_and_shards_are_all_found_and_healed() {
     let mut rotten = 0;
     for node in &nodes[..2] {
         cluster.devnet("stop", node, &[]);
-        rotten += rot(&cluster, node);
+        rotten += corrupt_pieces(&cluster, node);
         cluster.devnet("start", node, &[]);
     }
     assert!(rotten >= 4, "{rotten}");
 
-    let log =
-        |node| std::fs::read_to_string(cluster.folder().join(format!("logs/{node}.log"))).unwrap();
+    let log = |node| {
+        std::fs::read_to_string(cluster.devnet_dir().join(format!("logs/{node}.log"))).unwrap()
+    };
     let at_start: usize = nodes
         .iter()
         .map(|node| {
@@ -99,7 +103,7 @@ fn rotten_replicas_and_shards_are_all_found_and_healed() {
 /// An interrupted scrub pass resumes where it stopped, without rereading the pieces from before the restart.
 #[test]
 #[ignore = "test-all"]
-fn a_scrub_goes_on_after_a_restart() {
+fn scrub_resumes_after_restart() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--scrub-pass", "1h"]);
     cluster.put_files(1..5, 4 << 20, &["--chunk-size", "64K"]);
     let all = segments::pieces(&cluster.disk("data-1")).len() as u64;

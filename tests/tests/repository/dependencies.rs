@@ -7,7 +7,7 @@ use serde_json::Value;
 use wmall_tests::{imports, repository};
 
 /// The permitted dependencies of each workspace crate. Dependencies point only to lower layers.
-const EDGES: &[(&str, &[&str])] = &[
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("wmall-proto", &[]),
     ("wmall-manifest", &["wmall-proto"]),
     ("wmall-kv", &[]),
@@ -358,7 +358,7 @@ fn normal_dependencies(metadata: &Value) -> BTreeMap<String, Vec<String>> {
     nodes.iter().map(of).collect()
 }
 
-fn names(metadata: &Value) -> BTreeMap<String, String> {
+fn package_names(metadata: &Value) -> BTreeMap<String, String> {
     let packages = metadata["packages"].as_array().unwrap();
     let pair = |p: &Value| {
         (
@@ -372,9 +372,9 @@ fn names(metadata: &Value) -> BTreeMap<String, String> {
 #[test]
 fn imports_go_downward_only() {
     let metadata = metadata();
-    let names = names(&metadata);
+    let names = package_names(&metadata);
     let dependencies = normal_dependencies(&metadata);
-    let table: BTreeMap<&str, &[&str]> = EDGES.iter().copied().collect();
+    let table: BTreeMap<&str, &[&str]> = ALLOWED_DEPENDENCIES.iter().copied().collect();
 
     for member in metadata["workspace_members"].as_array().unwrap() {
         let id = member.as_str().unwrap();
@@ -384,29 +384,29 @@ fn imports_go_downward_only() {
             .unwrap_or_else(|| panic!("{name} is not in the table of edges"));
         for dependency in &dependencies[id] {
             let other = names[dependency].as_str();
-            let fine =
+            let is_allowed =
                 !other.starts_with("wmall-") || allowed.contains(&other) || allowed.contains(&"*");
-            assert!(fine, "{name} must not import {other}");
+            assert!(is_allowed, "{name} must not import {other}");
         }
 
         let used: BTreeSet<&str> = dependencies[id]
             .iter()
             .map(|other| names[other].as_str())
             .collect();
-        let idle = allowed
+        let unused = allowed
             .iter()
             .find(|other| **other != "*" && !used.contains(*other));
         assert_eq!(
-            idle, None,
+            unused, None,
             "{name} is permitted an import that it does not need"
         );
     }
 }
 
 #[test]
-fn pure_crates_see_nothing_impure() {
+fn pure_crates_have_no_impure_dependencies() {
     let metadata = metadata();
-    let names = names(&metadata);
+    let names = package_names(&metadata);
     let dependencies = normal_dependencies(&metadata);
 
     for pure in PURE {
@@ -433,7 +433,7 @@ fn pure_crates_see_nothing_impure() {
 /// Returns the crates that `cargo tree` selects with these options, each as
 /// `NAME VERSION FEATURES`. `cargo metadata` is unsuitable, because it unifies features across the
 /// workspace.
-fn tree(options: &str) -> BTreeSet<String> {
+fn cargo_tree(options: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .args([
             "tree",
@@ -461,8 +461,8 @@ fn tree(options: &str) -> BTreeSet<String> {
         .collect()
 }
 
-fn built_for(package: &str) -> BTreeSet<String> {
-    tree(&format!("-e normal -p {package}"))
+fn crates_built_for(package: &str) -> BTreeSet<String> {
+    cargo_tree(&format!("-e normal -p {package}"))
         .iter()
         .filter_map(|line| Some(line.split_once(' ')?.0.into()))
         .collect()
@@ -472,19 +472,19 @@ fn built_for(package: &str) -> BTreeSet<String> {
 fn storage_servers_do_not_build_the_chains_modules() {
     for server in ["wmall-metadata-node", "wmall-data-node", "wmall-gateway"] {
         assert!(
-            !built_for(server).contains("wmall-chain-runtime"),
+            !crates_built_for(server).contains("wmall-chain-runtime"),
             "{server}"
         );
     }
-    assert!(built_for("wmall-chain").contains("wmall-chain-runtime"));
+    assert!(crates_built_for("wmall-chain").contains("wmall-chain-runtime"));
 }
 
 /// If the features differed, `make demo` and `make test` would each compile their own copy of a
 /// crate.
 #[test]
-fn the_demo_builds_with_the_features_of_the_tests() {
-    let all = tree("--workspace");
-    let programs = tree("--workspace -e no-dev");
+fn demo_and_tests_build_with_same_features() {
+    let all = cargo_tree("--workspace");
+    let programs = cargo_tree("--workspace -e no-dev");
     let differing = Vec::from_iter(programs.difference(&all));
     assert!(
         differing.is_empty(),
@@ -493,8 +493,8 @@ fn the_demo_builds_with_the_features_of_the_tests() {
 }
 
 #[test]
-fn the_sdk_builds_no_server_code() {
-    let crates = built_for("wmall-client");
+fn sdk_builds_no_server_code() {
+    let crates = crates_built_for("wmall-client");
     assert!(crates.contains("quinn"));
 
     let servers = [
@@ -528,12 +528,12 @@ fn no_modules_import_each_other() {
         }
 
         let graph = imports::graph(&std::path::Path::new(manifest).with_file_name("src"));
-        assert_eq!(imports::circles(&graph), [], "{name}");
+        assert_eq!(imports::import_cycles(&graph), [], "{name}");
     }
 }
 
 #[test]
-fn the_ledgers_framework_imports_no_module() {
+fn runtime_framework_imports_no_module() {
     let mut graph = imports::graph(&repository().join("chain/runtime/src"));
     graph.retain(|file, _| file.starts_with("framework"));
     assert!(graph.contains_key("framework::registry"));

@@ -31,7 +31,7 @@ fn every_crate_has_a_description() {
 
 /// Most crates turn documentation tests off, because rustdoc needs seconds to find that there are none.
 #[test]
-fn crates_with_examples_run_their_documentation_tests() {
+fn crates_with_examples_run_doctests() {
     let metadata = metadata();
     let packages = metadata["packages"].as_array().unwrap().iter();
     let untested: Vec<&str> = packages
@@ -107,7 +107,7 @@ fn every_file_of_cluster_tests_is_compiled() {
 
 /// Every Rust file that a document or comment names must exist.
 #[test]
-fn files_that_are_named_exist() {
+fn mentioned_rust_files_exist() {
     let files = tracked_files();
     for file in files
         .iter()
@@ -118,7 +118,7 @@ fn files_that_are_named_exist() {
         };
 
         // A path in a comment refers to the comment's own crate, unless it is a full path.
-        let own = if file.ends_with(".rs") {
+        let crate_dir = if file.ends_with(".rs") {
             file.split_once("/src/").map_or("", |(own, _)| own)
         } else {
             ""
@@ -126,7 +126,7 @@ fn files_that_are_named_exist() {
         let exists = |path: &str| {
             files
                 .iter()
-                .any(|f| f == path || f.starts_with(own) && f.ends_with(&format!("/{path}")))
+                .any(|f| f == path || f.starts_with(crate_dir) && f.ends_with(&format!("/{path}")))
         };
 
         for named in text
@@ -178,7 +178,7 @@ fn tracked_files() -> Vec<String> {
 }
 
 #[test]
-fn sources_open_with_their_purpose() {
+fn source_files_start_with_module_docs() {
     for file in tracked_files().iter().filter(|f| f.ends_with(".rs")) {
         let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
             continue;
@@ -192,7 +192,7 @@ fn sources_open_with_their_purpose() {
 }
 
 #[test]
-fn the_repository_holds_no_bulk_and_no_foreign_paths() {
+fn repository_has_no_big_files_home_paths_or_keys() {
     for file in tracked_files() {
         let path = repository().join(&file);
         let Ok(meta) = std::fs::metadata(&path) else {
@@ -225,7 +225,7 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
-fn links_between_documents_lead_somewhere() {
+fn markdown_links_resolve() {
     let read = |path: &std::path::Path| std::fs::read_to_string(path).unwrap();
     let mut broken = Vec::new();
     for file in tracked_files()
@@ -248,11 +248,11 @@ fn links_between_documents_lead_somewhere() {
             } else {
                 path.parent().unwrap().join(target)
             };
-            let has = |text: String| {
+            let has_heading = |text: String| {
                 text.lines()
                     .any(|l| l.starts_with('#') && anchor(l.trim_start_matches('#')) == heading)
             };
-            if !target.exists() || (!heading.is_empty() && !has(read(&target))) {
+            if !target.exists() || (!heading.is_empty() && !has_heading(read(&target))) {
                 broken.push(format!("{file}: {link}"));
             }
         }

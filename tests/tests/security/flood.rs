@@ -10,12 +10,12 @@ use wmall_tests::processes::resident_kib;
 use wmall_tests::{Cluster, bytes, wait_until};
 
 /// Maximum allowed growth of a node's memory, in KiB.
-const GROWTH: u64 = 64 << 10;
-const LENGTH: Duration = Duration::from_secs(8);
+const MAX_GROWTH_KIB: u64 = 64 << 10;
+const FLOOD_DURATION: Duration = Duration::from_secs(8);
 
 #[test]
 #[ignore = "test-all"]
-fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
+fn flood_fails_no_request_and_memory_stays_bounded() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     let file = cluster.write("file", &bytes(1, 500_000));
     cluster.put(&file, &["--ack", "all"]);
@@ -41,7 +41,7 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
     });
 
     let mut rounds = 0;
-    while begun.elapsed() < LENGTH {
+    while begun.elapsed() < FLOOD_DURATION {
         let content = bytes(100 + rounds, 300_000);
         let file = cluster.write("in", &content);
         let cid = cluster.put(&file, &["--ack", "all"]);
@@ -59,7 +59,7 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
         assert_eq!(node["pid"], before["pid"], "it is still the same process");
         let now = resident_kib(node);
         assert!(
-            now < was + GROWTH,
+            now < was + MAX_GROWTH_KIB,
             "{} grew from {was} to {now} KiB",
             node["name"]
         );

@@ -11,7 +11,7 @@ use wmall_proto::join::{JoinAddress, JoinRequest, JoinToken};
 use wmall_proto::rpc::{MetadataRequest, Query, Response};
 use wmall_proto::{ChunkId, NodeName, PoolId, Role, RpcError, codec};
 use wmall_rbft::{ChainId, Digest, Nonce};
-use wmall_rbft_sim::{Any, Rng};
+use wmall_rbft_sim::{MessageGenerator, Rng};
 use wmall_tests::{bytes, repository};
 
 /// Number of mutations of each input.
@@ -76,17 +76,17 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
             };
             vec![token.to_string().into_bytes(), codec::encode(&request)]
         }
-        "consensus" => consensus(),
-        "ledger" => ledger(),
-        "validator" => frames(),
-        "rpc" => calls(),
-        "sealed" => sealed(),
-        "zero_knowledge" => zero_knowledge(),
+        "consensus" => consensus_seeds(),
+        "ledger" => ledger_seeds(),
+        "validator" => validator_seeds(),
+        "rpc" => rpc_seeds(),
+        "sealed" => sealed_seeds(),
+        "zero_knowledge" => zero_knowledge_seeds(),
         other => panic!("no seeds for {other}"),
     }
 }
 
-fn sealed() -> Vec<Vec<u8>> {
+fn sealed_seeds() -> Vec<Vec<u8>> {
     use wmall_client::{Keyring, ReaderId, ReaderKey, SealKeys};
     let reader = ReaderKey::generate();
     let signer = wmall_chain_api::KeyFile::of_seed([1; 32]);
@@ -101,7 +101,7 @@ fn sealed() -> Vec<Vec<u8>> {
 }
 
 /// Returns actions with real proofs, which are bound to another transaction.
-fn zero_knowledge() -> Vec<Vec<u8>> {
+fn zero_knowledge_seeds() -> Vec<Vec<u8>> {
     use wmall_chain_runtime::{credentials, shielded};
     use wmall_proofs::{amount, credential};
     let owner = wmall_ledger::AccountId([1; 32]);
@@ -161,7 +161,7 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
 }
 
 /// Returns a genesis, and a transaction for each of its chain's modules.
-fn ledger() -> Vec<Vec<u8>> {
+fn ledger_seeds() -> Vec<Vec<u8>> {
     let genesis = small_genesis();
     let sender = AccountId::of(&[1; 32]);
     let other = AccountId::of(&[2; 32]);
@@ -209,9 +209,9 @@ fn ledger() -> Vec<Vec<u8>> {
 }
 
 /// Returns requests and responses between validators, encoded by their variant numbers.
-fn frames() -> Vec<Vec<u8>> {
+fn validator_seeds() -> Vec<Vec<u8>> {
     let question = wmall_ledger::encode(&(1u32, 5u64, 10u64));
-    let submit = wmall_ledger::encode(&(2u32, ledger()));
+    let submit = wmall_ledger::encode(&(2u32, ledger_seeds()));
     let submitted = wmall_ledger::encode(&(3u32, vec![true, false]));
     vec![
         question,
@@ -222,7 +222,7 @@ fn frames() -> Vec<Vec<u8>> {
 }
 
 /// Returns a JSON-RPC call of each method, with plausible parameters.
-fn calls() -> Vec<Vec<u8>> {
+fn rpc_seeds() -> Vec<Vec<u8>> {
     let document = wmall_chain_api::openrpc();
     let id = "7".repeat(64);
     let value = |parameter: &serde_json::Value| match parameter["name"].as_str().unwrap() {
@@ -260,22 +260,22 @@ fn calls() -> Vec<Vec<u8>> {
 
 /// Returns random sequences of consensus messages of every kind, such as a validator might receive during
 /// faults.
-fn consensus() -> Vec<Vec<u8>> {
+fn consensus_seeds() -> Vec<Vec<u8>> {
     let chain = ChainId(Digest([3; 32]));
-    let talk = |seed: u64| {
+    let message_sequence = |seed: u64| {
         let mut rng = Rng::new(seed);
         let mut bytes = Vec::new();
         for _ in 0..40 {
             let around = rng.roll(4);
             let view = rng.roll(3);
             let from = rng.roll(4) as u8;
-            let message = Any {
+            let message = MessageGenerator {
                 chain: &chain,
                 size: 4,
                 around,
                 epoch: 0,
                 view,
-                asked: Nonce(0),
+                request_nonce: Nonce(0),
                 rng: &mut rng,
             }
             .message([from + 1; 32]);
@@ -288,16 +288,17 @@ fn consensus() -> Vec<Vec<u8>> {
         }
         bytes
     };
-    (0..20).map(talk).collect()
+    (0..20).map(message_sequence).collect()
 }
 
 #[test]
-fn no_target_finds_anything_in_what_once_did_or_in_mutations_of_real_messages() {
+fn fuzz_targets_pass_on_regressions_and_mutations() {
     for (target, run) in TARGETS {
-        let folder = repository().join("tests/fuzz/regressions").join(target);
+        let directory = repository().join("tests/fuzz/regressions").join(target);
         let mut inputs = seeds(target);
-        let kept = fs::read_dir(&folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display()));
-        inputs.extend(kept.map(|entry| fs::read(entry.unwrap().path()).unwrap()));
+        let regressions =
+            fs::read_dir(&directory).unwrap_or_else(|e| panic!("{}: {e}", directory.display()));
+        inputs.extend(regressions.map(|entry| fs::read(entry.unwrap().path()).unwrap()));
 
         run(&[]);
         run(&[0, 0]);
@@ -307,14 +308,14 @@ fn no_target_finds_anything_in_what_once_did_or_in_mutations_of_real_messages() 
                 let noise = bytes(seed, 16);
                 let mut mutated = input.clone();
                 // Four bytes describe one mutation: a two-byte offset, a value and an operation.
-                for pair in noise.chunks(4).take(1 + seed as usize % 4) {
-                    let at =
-                        usize::from(u16::from_le_bytes([pair[0], pair[1]])) % mutated.len().max(1);
-                    match pair[3] % 4 {
-                        0 if at < mutated.len() => mutated[at] ^= 1 << (pair[2] % 8),
-                        1 if at < mutated.len() => mutated[at] = pair[2],
+                for mutation in noise.chunks(4).take(1 + seed as usize % 4) {
+                    let at = usize::from(u16::from_le_bytes([mutation[0], mutation[1]]))
+                        % mutated.len().max(1);
+                    match mutation[3] % 4 {
+                        0 if at < mutated.len() => mutated[at] ^= 1 << (mutation[2] % 8),
+                        1 if at < mutated.len() => mutated[at] = mutation[2],
                         2 => mutated.truncate(at),
-                        _ => mutated.insert(at.min(mutated.len()), pair[2]),
+                        _ => mutated.insert(at.min(mutated.len()), mutation[2]),
                     }
                 }
                 run(&mutated);

@@ -10,14 +10,14 @@ use wmall_client::{Client, ClientConfig, PutOptions, Source};
 use wmall_proto::ErrorCode;
 use wmall_proto::rpc::batch::{MAX_METADATA_ITEMS, MAX_PIECE_BYTES};
 use wmall_proto::rpc::{Ack, DataRequest, MetadataRequest, ReadRequest};
-use wmall_tests::hostile::Hostile;
+use wmall_tests::hostile::HostileUser;
 use wmall_tests::processes::resident_kib;
 use wmall_tests::{Cluster, bytes};
 use wmall_transport::{Endpoint, Identity, Target};
 
 /// Maximum growth of the leader's memory due to unread responses, in KiB: one principal's budget for
 /// responses and for flow-control windows.
-const GROWTH: u64 = 320 << 10;
+const MAX_GROWTH_KIB: u64 = 320 << 10;
 
 /// Creates a user with its own certificate and these scopes.
 fn user(cluster: &Cluster, name: &str, scopes: &[&str]) -> ClientConfig {
@@ -25,16 +25,16 @@ fn user(cluster: &Cluster, name: &str, scopes: &[&str]) -> ClientConfig {
 }
 
 /// The user whose calls must succeed.
-struct Honest {
+struct HonestUser {
     store: Client,
     pool: &'static str,
     puts: u64,
 }
 
-impl Honest {
+impl HonestUser {
     /// Puts and gets files during the attack named `act`.
-    async fn work(&mut self, act: &str, rounds: usize, length: usize) {
-        let mut took = Vec::new();
+    async fn put_and_get(&mut self, act: &str, rounds: usize, length: usize) {
+        let mut latencies = Vec::new();
         for _ in 0..rounds {
             self.puts += 1;
             let content = bytes(1000 + self.puts, length);
@@ -48,7 +48,7 @@ impl Honest {
             let begun = Instant::now();
             let put = self.store.put(&mut content.as_slice(), &options).await;
             let put = put.unwrap_or_else(|e| panic!("a put beside {act}: {e}"));
-            took.push(begun.elapsed());
+            latencies.push(begun.elapsed());
 
             let begun = Instant::now();
             let got = self.store.get(&Source::File(put.id), None).await;
@@ -61,22 +61,22 @@ impl Honest {
             {
                 read.extend_from_slice(&part);
             }
-            took.push(begun.elapsed());
+            latencies.push(begun.elapsed());
             assert!(read == content, "beside {act} other bytes came back");
         }
 
-        took.sort_unstable();
+        latencies.sort_unstable();
         println!(
             "beside {act}: {} calls, p99 {:?}",
-            took.len(),
-            took[(took.len() * 99).div_ceil(100) - 1]
+            latencies.len(),
+            latencies[(latencies.len() * 99).div_ceil(100) - 1]
         );
     }
 }
 
 #[test]
 #[ignore = "test-all"]
-fn nobody_pays_for_a_hostile_neighbour() {
+fn hostile_user_fails_no_honest_call() {
     // From level 6, read grants would deny the hostile user's reads before they use any resource.
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--feature-level", "5"]);
     // Make the cluster map several MiB large, and add an erasure-coded pool.
@@ -90,16 +90,16 @@ fn nobody_pays_for_a_hostile_neighbour() {
     let runtime = Runtime::new().unwrap();
     runtime.block_on(async {
         let identity = || Identity::load(&config_hostile.identity_dir).unwrap();
-        let hostile = Hostile::new(identity());
+        let hostile = HostileUser::new(identity());
         let store = Client::connect(&config).await.unwrap();
-        let mut honest = Honest {
+        let mut honest = HonestUser {
             store: store.clone(),
             pool: "wide",
             puts: 0,
         };
         let topology = store.topology();
         let wide = topology.pool_named(&"wide".parse().unwrap()).unwrap().id;
-        honest.work("nobody", 2, 3 << 20).await;
+        honest.put_and_get("nobody", 2, 3 << 20).await;
 
         let (held, left) = hostile.connect(&leader, 1_100).await;
         assert!(
@@ -110,46 +110,46 @@ fn nobody_pays_for_a_hostile_neighbour() {
         let late = Client::connect(&config)
             .await
             .expect("a place that is kept for others");
-        honest.work("1,100 connections", 2, 3 << 20).await;
+        honest.put_and_get("1,100 connections", 2, 3 << 20).await;
         late.close().await;
         drop(held);
 
         let held = hostile.claim_headers(&leader, 500).await;
-        honest.work("claimed headers", 2, 3 << 20).await;
+        honest.put_and_get("claimed headers", 2, 3 << 20).await;
         drop(held);
 
         let held = hostile.announce_chunks(&topology, wide, 48).await;
-        honest.work("announced lengths", 1, 40 << 20).await;
+        honest.put_and_get("announced lengths", 1, 40 << 20).await;
         drop(held);
 
         let before = resident_kib(&cluster.process(leader.node.as_str()));
         let held = hostile
-            .leave_answers(
+            .leave_responses_unread(
                 &leader,
                 &MetadataRequest::GetTopology { known: 0 }.into(),
                 4,
                 400,
             )
             .await;
-        honest.work("unread answers", 2, 3 << 20).await;
+        honest.put_and_get("unread answers", 2, 3 << 20).await;
         let after = resident_kib(&cluster.process(leader.node.as_str()));
         println!("the leader went from {before} to {after} KiB");
         assert!(
-            after < before + GROWTH,
+            after < before + MAX_GROWTH_KIB,
             "the leader grew from {before} to {after} KiB"
         );
         drop(held);
 
         let data: Vec<Target> = topology.nodes.values().map(data_target).collect();
         let targets: Vec<Target> = data.iter().cloned().chain([leader.clone()]).collect();
-        batches_are_no_stronger(&cluster, &hostile, &store, (&leader, &data[0])).await;
+        check_batch_attacks(&cluster, &hostile, &store, &leader, &data[0]).await;
 
         let held = hostile.flood(
             &targets,
             &MetadataRequest::GetTopology { known: u64::MAX }.into(),
             64,
         );
-        honest.work("a flood of calls", 3, 3 << 20).await;
+        honest.put_and_get("a flood of calls", 3, 3 << 20).await;
         let (answered, busy) = held.answered();
         println!("the flood had {answered} answers, {busy} of them busy");
         assert!(answered > 0);
@@ -160,8 +160,11 @@ fn nobody_pays_for_a_hostile_neighbour() {
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
             let endpoint = Endpoint::client(&identity()).unwrap();
-            let asked = MetadataRequest::GetTopology { known: u64::MAX }.into();
-            match endpoint.call(&leader, &asked, Duration::from_secs(5)).await {
+            let request = MetadataRequest::GetTopology { known: u64::MAX }.into();
+            match endpoint
+                .call(&leader, &request, Duration::from_secs(5))
+                .await
+            {
                 Err(error) if error.code == ErrorCode::Denied => break,
                 other => assert!(
                     Instant::now() < deadline,
@@ -171,27 +174,28 @@ fn nobody_pays_for_a_hostile_neighbour() {
         }
 
         drop(held);
-        honest.work("one who was revoked", 1, 3 << 20).await;
+        honest.put_and_get("one who was revoked", 1, 3 << 20).await;
         store.close().await;
     });
 
-    lies_about_good_shards_change_nothing(&cluster, &runtime, &config);
+    check_false_shard_reports_are_ignored(&cluster, &runtime, &config);
 }
 
 /// Attacks with batches, beside an honest user whose concurrent small calls are batched too.
-async fn batches_are_no_stronger(
+async fn check_batch_attacks(
     cluster: &Cluster,
-    hostile: &Hostile,
+    hostile: &HostileUser,
     store: &Client,
-    (leader, data): (&Target, &Target),
+    leader: &Target,
+    data: &Target,
 ) {
     let work = async |act: &str, round: u64| {
-        let honest = |n: u64| Honest {
+        let honest = |n: u64| HonestUser {
             store: store.clone(),
             pool: "wide",
             puts: 1000 * round + 10 * n,
         };
-        join_all((0..16).map(async |n| honest(n).work(act, 2, 5000).await)).await;
+        join_all((0..16).map(async |n| honest(n).put_and_get(act, 2, 5000).await)).await;
     };
 
     let options = PutOptions {
@@ -218,12 +222,12 @@ async fn batches_are_no_stronger(
     };
     let before = resident_kib(&cluster.process(data.node.as_str()));
     let held = hostile
-        .leave_answers(data, &DataRequest::ReadBatch(vec![read; 8]).into(), 2, 400)
+        .leave_responses_unread(data, &DataRequest::ReadBatch(vec![read; 8]).into(), 2, 400)
         .await;
     work("unread batches", 2).await;
     let after = resident_kib(&cluster.process(data.node.as_str()));
     assert!(
-        after < before + GROWTH,
+        after < before + MAX_GROWTH_KIB,
         "the data node grew from {before} to {after} KiB"
     );
     drop(held);
@@ -242,15 +246,16 @@ fn data_target(node: &wmall_proto::topology::NodeInfo) -> Target {
 }
 
 /// Falsely reporting good shards as bad gets a response, but creates no repair ticket and no event.
-fn lies_about_good_shards_change_nothing(
+fn check_false_shard_reports_are_ignored(
     cluster: &Cluster,
     runtime: &Runtime,
     config: &ClientConfig,
 ) {
-    let byzantine = Hostile::new(Identity::load(&user(cluster, "liar", &[]).identity_dir).unwrap());
+    let byzantine =
+        HostileUser::new(Identity::load(&user(cluster, "liar", &[]).identity_dir).unwrap());
     runtime.block_on(async {
         let store = Client::connect(config).await.unwrap();
-        let mut honest = Honest {
+        let mut honest = HonestUser {
             store: store.clone(),
             pool: "rs",
             puts: 500,
@@ -270,12 +275,14 @@ fn lies_about_good_shards_change_nothing(
             let (_, row) = topology.row_of(pool, chunk).unwrap();
             for &disk in &row.slots {
                 let target = data_target(topology.node_of(disk).unwrap());
-                let answered = byzantine.lie_about(&target, pool, *chunk, disk, 150).await;
+                let answered = byzantine
+                    .check_with_wrong_digest(&target, pool, *chunk, disk, 150)
+                    .await;
                 assert!(answered > 0, "{disk} answers nobody");
             }
         }
 
-        honest.work("lies about shards", 1, 3 << 20).await;
+        honest.put_and_get("lies about shards", 1, 3 << 20).await;
         store.close().await;
     });
 

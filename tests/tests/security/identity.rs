@@ -10,9 +10,9 @@ use wmall_client::{Client, ClientConfig, PutOptions, Source};
 use wmall_tests::{Cluster, binary, bytes, wait_until, wmall, wmall_fails};
 
 /// A node process outside the devnet, killed on drop.
-struct Node(Child);
+struct NodeProcess(Child);
 
-impl Node {
+impl NodeProcess {
     fn run(config: &str, role: &str) -> Self {
         let mut command = Command::new(binary());
         command
@@ -23,14 +23,14 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for NodeProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-fn token(cluster: &Cluster, options: &[&str]) -> String {
+fn create_join_token(cluster: &Cluster, options: &[&str]) -> String {
     let stdout = cluster.run(&[&["node", "token", "create"], options].concat());
     stdout.lines().last().expect("a token").to_string()
 }
@@ -39,7 +39,7 @@ fn as_user(config: &str, args: &[&str]) -> std::process::Output {
     wmall(&[&["--config", config, "-q", "--timeout", "10s"], args].concat())
 }
 
-fn refused(config: &str, args: &[&str]) {
+fn assert_denied(config: &str, args: &[&str]) {
     wmall_fails(&[&["--config", config, "-q", "--timeout", "10s"], args].concat())
         .expect(77, "denied");
 }
@@ -70,12 +70,12 @@ fn join_data_node(cluster: &Cluster, token: &str, name: &str) -> Result<String, 
 
 #[test]
 #[ignore = "test-all"]
-fn a_token_lets_one_node_in_once() {
+fn token_admits_one_node_once() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
 
-    let good = token(&cluster, &["--role", "data"]);
+    let good = create_join_token(&cluster, &["--role", "data"]);
     let config = join_data_node(&cluster, &good, "data-4").unwrap();
-    let node = Node::run(&config, "data-node");
+    let node = NodeProcess::run(&config, "data-node");
     let up = |name: &'static str| {
         move |status: &serde_json::Value| {
             let nodes = status["nodes"].as_array().unwrap();
@@ -96,10 +96,14 @@ fn a_token_lets_one_node_in_once() {
         again.contains("error[bad_token]") && again.contains("already used by data-4"),
         "{again}"
     );
-    let taken =
-        join_data_node(&cluster, &token(&cluster, &["--role", "data"]), "data-1").unwrap_err();
+    let taken = join_data_node(
+        &cluster,
+        &create_join_token(&cluster, &["--role", "data"]),
+        "data-1",
+    )
+    .unwrap_err();
     assert!(taken.contains("error[already_exists]"), "{taken}");
-    let bound = token(&cluster, &["--role", "data", "--name", "data-7"]);
+    let bound = create_join_token(&cluster, &["--role", "data", "--name", "data-7"]);
     let other = join_data_node(&cluster, &bound, "data-8").unwrap_err();
     assert!(
         other.contains("error[usage]") && other.contains("data-7"),
@@ -107,7 +111,7 @@ fn a_token_lets_one_node_in_once() {
     );
 
     // Rejected: a deleted token and an expired one.
-    let void = token(&cluster, &["--role", "data", "--name", "data-9"]);
+    let deleted = create_join_token(&cluster, &["--role", "data", "--name", "data-9"]);
     let listed = cluster.json(&["node", "token", "ls"]);
     let id = listed
         .as_array()
@@ -117,40 +121,40 @@ fn a_token_lets_one_node_in_once() {
         .unwrap()["id"]
         .clone();
     cluster.run(&["node", "token", "rm", id.as_str().unwrap()]);
-    let gone = join_data_node(&cluster, &void, "data-9").unwrap_err();
+    let gone = join_data_node(&cluster, &deleted, "data-9").unwrap_err();
     assert!(gone.contains("error[bad_token]"), "{gone}");
 
-    let short = token(
+    let short = create_join_token(
         &cluster,
         &["--role", "data", "--name", "data-10", "--ttl", "1s"],
     );
-    let made = Instant::now();
+    let created_at = Instant::now();
     wait_until("the token expires", Duration::from_secs(5), || {
-        made.elapsed() > Duration::from_secs(1)
+        created_at.elapsed() > Duration::from_secs(1)
     });
     let late = join_data_node(&cluster, &short, "data-10").unwrap_err();
     assert!(late.contains("error[bad_token]"), "{late}");
 
     // An interrupted join can be retried with the same key. Here it stopped before the certificate was
     // written.
-    let half = token(&cluster, &["--role", "data", "--name", "data-11"]);
-    join_data_node(&cluster, &half, "data-11").unwrap();
+    let interrupted = create_join_token(&cluster, &["--role", "data", "--name", "data-11"]);
+    join_data_node(&cluster, &interrupted, "data-11").unwrap();
     std::fs::remove_file(cluster.path("data-11/identity/cert.pem")).unwrap();
-    join_data_node(&cluster, &half, "data-11").unwrap();
+    join_data_node(&cluster, &interrupted, "data-11").unwrap();
 
     // A truncated token is a usage error.
     let damaged = wmall_fails(&[
         "user",
         "init",
         "--join",
-        &half[..half.len() - 3],
+        &interrupted[..interrupted.len() - 3],
         "--dir",
         &cluster.path("x"),
     ]);
     assert_eq!(damaged.exit, 2, "{}", damaged.stderr);
 
     // A metadata node can join too, and receives the key for issuing certificates.
-    let meta = token(&cluster, &["--role", "metadata"]);
+    let meta = create_join_token(&cluster, &["--role", "metadata"]);
     let dir = cluster.path("metadata-4");
     let listen = wmall_runtime::ports::free().unwrap().to_string();
     let args = [
@@ -170,7 +174,7 @@ fn a_token_lets_one_node_in_once() {
         String::from_utf8_lossy(&joined.stderr)
     );
 
-    let member = Node::run(&format!("{dir}/metadata-node.toml"), "metadata-node");
+    let member = NodeProcess::run(&format!("{dir}/metadata-node.toml"), "metadata-node");
     cluster.run(&[
         "meta",
         "member",
@@ -187,7 +191,7 @@ fn a_token_lets_one_node_in_once() {
 }
 
 #[test]
-fn users_do_what_their_scopes_say_until_they_are_revoked() {
+fn scopes_and_revocation_are_enforced_and_audited() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     cluster.run(&["bucket", "create", "logs"]);
     cluster.run(&["bucket", "create", "points"]);
@@ -204,34 +208,34 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     );
     assert!(std::fs::read(cluster.path("out")).unwrap() == content);
 
-    refused(&alice, &["put", &file, "points/a"]);
-    refused(&alice, &["put", &file]);
-    refused(&alice, &["bucket", "set", "logs", "--max-objects", "1"]);
-    refused(&alice, &["bucket", "ls"]);
-    refused(&alice, &["rm", "logs/a", "--purge"]);
-    refused(
+    assert_denied(&alice, &["put", &file, "points/a"]);
+    assert_denied(&alice, &["put", &file]);
+    assert_denied(&alice, &["bucket", "set", "logs", "--max-objects", "1"]);
+    assert_denied(&alice, &["bucket", "ls"]);
+    assert_denied(&alice, &["rm", "logs/a", "--purge"]);
+    assert_denied(
         &alice,
         &[
             "node", "token", "create", "--role", "admin", "--name", "eve",
         ],
     );
-    refused(&alice, &["user", "set", "alice", "*:admin"]);
-    refused(&alice, &["audit"]);
-    refused(
+    assert_denied(&alice, &["user", "set", "alice", "*:admin"]);
+    assert_denied(&alice, &["audit"]);
+    assert_denied(
         &alice,
         &["meta", "snapshot", "save", &cluster.path("stolen")],
     );
 
     cluster.run(&["put", &file, "points/a"]);
     assert!(as_user(&alice, &["ls", "points"]).status.success());
-    refused(&alice, &["rm", "points/a"]);
-    refused(&bob, &["ls", "logs"]);
+    assert_denied(&alice, &["rm", "points/a"]);
+    assert_denied(&bob, &["ls", "logs"]);
 
     // Granting or removing a scope takes effect immediately.
     cluster.run(&["user", "set", "bob", "logs:read"]);
     assert!(as_user(&bob, &["ls", "logs"]).status.success());
     cluster.run(&["user", "set", "alice", "logs:read"]);
-    refused(&alice, &["put", &file, "logs/b"]);
+    assert_denied(&alice, &["put", &file, "logs/b"]);
     cluster.run(&["user", "set", "alice", "*:admin"]);
     assert!(as_user(&alice, &["bucket", "ls"]).status.success());
     assert!(
@@ -242,11 +246,11 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
 
     // A revoked user is rejected by every member, and can be readmitted only with a new token.
     cluster.run(&["node", "revoke", "alice", "--role", "client"]);
-    refused(&alice, &["ls", "logs"]);
+    assert_denied(&alice, &["ls", "logs"]);
     std::fs::remove_dir_all(cluster.path("alice")).unwrap();
     let alice = cluster.user("client", "alice", &["logs:read"]);
     assert!(as_user(&alice, &["ls", "logs"]).status.success());
-    refused(&alice, &["bucket", "ls"]);
+    assert_denied(&alice, &["bucket", "ls"]);
 
     // The audit log records all of this, including rejections, with consecutive line numbers.
     cluster
@@ -279,7 +283,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_revoked_data_node_is_shut_out_everywhere() {
+fn revoked_data_node_is_rejected_everywhere() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4"]);
     let file = cluster.write("file", &bytes(2, 9 << 20));
     let cid = cluster.put(&file, &["--ack", "all"]);
@@ -299,21 +303,21 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
     cluster.put(&other, &[]);
 
     let as_node = cluster.config_for("nodes/data-2/identity");
-    let shut = wmall_fails(&["--config", &as_node, "-q", "--timeout", "10s", "status"]);
-    shut.expect(77, "denied");
-    assert!(shut.stderr.contains("was revoked"), "{}", shut.stderr);
+    let denied = wmall_fails(&["--config", &as_node, "-q", "--timeout", "10s", "status"]);
+    denied.expect(77, "denied");
+    assert!(denied.stderr.contains("was revoked"), "{}", denied.stderr);
 
     // A new token for the same name readmits the node with its data.
     cluster.devnet("stop", "data-2", &[]);
-    let back = token(&cluster, &["--role", "data", "--name", "data-2"]);
+    let new_token = create_join_token(&cluster, &["--role", "data", "--name", "data-2"]);
     let dir = cluster.path("fresh");
-    let node = cluster.folder().join("nodes/data-2");
+    let node = cluster.devnet_dir().join("nodes/data-2");
     let port = wmall_runtime::ports::free().unwrap().to_string();
     let args = [
         "data-node",
         "init",
         "--join",
-        &back,
+        &new_token,
         "--dir",
         &dir,
         "--listen",
@@ -387,7 +391,7 @@ fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHan
 
 #[test]
 #[ignore = "test-all"]
-fn certificates_renew_themselves_and_no_request_is_dropped() {
+fn certificate_renewal_drops_no_request() {
     let life = "12s";
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3", "--certificate-life", life]);
 
@@ -396,13 +400,13 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     for node in &nodes {
         let role = node.split('-').next().unwrap();
         let identity = cluster
-            .folder()
+            .devnet_dir()
             .join("nodes")
             .join(node)
             .join("identity")
             .display()
             .to_string();
-        let net = cluster.folder().display().to_string();
+        let net = cluster.devnet_dir().display().to_string();
         let issue = [
             "cluster", "issue", "--dir", &net, "--role", role, "--name", node, "--out", &identity,
         ];
@@ -427,7 +431,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     let certificate = |node: &str| {
         std::fs::read(
             cluster
-                .folder()
+                .devnet_dir()
                 .join("nodes")
                 .join(node)
                 .join("identity/cert.pem"),
@@ -486,7 +490,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
 
     // Carol's 12-second certificate was renewed by her commands. An expired certificate is rejected and
     // cannot be renewed, but a new one can be issued from the directory that `cluster init` created.
-    let net = cluster.folder().display().to_string();
+    let net = cluster.devnet_dir().display().to_string();
     let out = cluster.path("carol/identity");
     let issue = |lifetime: &str| {
         let args = [
@@ -500,11 +504,11 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     };
 
     issue("1s");
-    let made = Instant::now();
+    let issued_at = Instant::now();
     wait_until("the certificate ends", Duration::from_secs(5), || {
-        made.elapsed() > Duration::from_secs(2)
+        issued_at.elapsed() > Duration::from_secs(2)
     });
-    refused(&carol, &["ls", "b"]);
+    assert_denied(&carol, &["ls", "b"]);
 
     // Joining with a new token, in the same directory, also restores access.
     assert_eq!(cluster.user("client", "carol", &["*:write"]), carol);
@@ -517,7 +521,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
 #[ignore = "test-all"]
 fn token_that_lists_only_followers_is_redeemed_once() {
     let cluster = Cluster::up_with(&["--data", "1", "--scheme", "1x"]);
-    let whole = token(&cluster, &["--role", "viewer", "--name", "eve"]);
+    let whole = create_join_token(&cluster, &["--role", "viewer", "--name", "eve"]);
     let leader = cluster.leader();
     let mut partial: wmall_proto::join::JoinToken = whole.parse().unwrap();
     partial

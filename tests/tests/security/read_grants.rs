@@ -31,7 +31,7 @@ struct Caller {
 }
 
 impl Caller {
-    async fn of(config: &str) -> Self {
+    async fn connect(config: &str) -> Self {
         let config = ClientConfig::load(Path::new(config)).unwrap();
         let identity = Identity::load(&config.identity_dir).unwrap();
         let member = &config.metadata[0];
@@ -43,11 +43,11 @@ impl Caller {
         }
     }
 
-    async fn user(cluster: &Cluster, name: &str, scope: &str) -> Self {
-        Self::of(&cluster.user("client", name, &[scope])).await
+    async fn new_user(cluster: &Cluster, name: &str, scope: &str) -> Self {
+        Self::connect(&cluster.user("client", name, &[scope])).await
     }
 
-    async fn ask(&self, request: MetadataRequest) -> Result<Response, ErrorCode> {
+    async fn call_leader(&self, request: MetadataRequest) -> Result<Response, ErrorCode> {
         self.endpoint
             .call(&self.leader, &request.into(), TIMEOUT)
             .await
@@ -55,9 +55,9 @@ impl Caller {
     }
 
     /// Requests a read grant, and returns the pass for its first chunk.
-    async fn pass(&self, query: Query) -> Result<Pass, ErrorCode> {
+    async fn request_pass(&self, query: Query) -> Result<Pass, ErrorCode> {
         let response = self
-            .ask(MetadataRequest::Read {
+            .call_leader(MetadataRequest::Read {
                 linearizable: true,
                 query,
             })
@@ -157,7 +157,8 @@ impl Caller {
     /// sent.
     async fn put(
         &self,
-        (bucket, name): (&str, &str),
+        bucket: &str,
+        name: &str,
         content: &[u8],
         chunk_size: u32,
     ) -> (Manifest, u64) {
@@ -185,7 +186,7 @@ impl Caller {
     }
 }
 
-fn up(options: &[&str]) -> Cluster {
+fn cluster_with_buckets(options: &[&str]) -> Cluster {
     let cluster = Cluster::up_with(&[&["--data", "3"], options].concat());
     ["ours", "theirs"]
         .iter()
@@ -197,7 +198,8 @@ fn up(options: &[&str]) -> Cluster {
 async fn knowing_chunk_ids_gives_no_access(
     mallory: &Caller,
     alice: &Caller,
-    (file, content): (&Manifest, &[u8]),
+    file: &Manifest,
+    content: &[u8],
 ) {
     let chunk = file.chunks()[0];
     let length = content.len() as u32;
@@ -229,7 +231,7 @@ async fn knowing_chunk_ids_gives_no_access(
     };
 
     let committed = mallory
-        .ask(MetadataRequest::Commit {
+        .call_leader(MetadataRequest::Commit {
             request: RequestId::new(now_ms(), [1; 10]),
             commit,
         })
@@ -256,13 +258,13 @@ async fn knowing_chunk_ids_gives_no_access(
         file: FileId([0; 32]),
         chunks: vec![chunk],
     };
-    assert_eq!(mallory.pass(salvage).await, Err(ErrorCode::Denied));
+    assert_eq!(mallory.request_pass(salvage).await, Err(ErrorCode::Denied));
     assert_eq!(mallory.read(file.id()).await, Err(ErrorCode::Denied));
 
     // Deduplication still works for a user who really has the bytes.
     assert_eq!(
         mallory
-            .put(("theirs", "own copy"), content, file.chunk_size())
+            .put("theirs", "own copy", content, file.chunk_size())
             .await
             .1,
         1
@@ -271,9 +273,9 @@ async fn knowing_chunk_ids_gives_no_access(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
-    let cluster = up(&["--metadata", "1"]);
-    cluster.wait_answer(
+async fn data_nodes_require_the_callers_current_grant() {
+    let cluster = cluster_with_buckets(&["--metadata", "1"]);
+    cluster.wait_json(
         &["user", "grants"],
         "a new cluster enforces grants",
         TIMEOUT,
@@ -283,29 +285,29 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
     wait_until("the data nodes enforce grants", TIMEOUT, || {
         (1..=3).all(|n| {
             cluster
-                .folder()
+                .devnet_dir()
                 .join(format!("nodes/data-{n}/identity/grants-enforced"))
                 .exists()
         })
     });
 
-    let alice = Caller::user(&cluster, "alice", "ours:write").await;
-    let mallory = Caller::user(&cluster, "mallory", "theirs:admin").await;
+    let alice = Caller::new_user(&cluster, "alice", "ours:write").await;
+    let mallory = Caller::new_user(&cluster, "mallory", "theirs:admin").await;
     let content = bytes(1, 300_000);
-    let (file, _) = alice.put(("ours", "a"), &content, 1 << 20).await;
-    let (other, _) = alice.put(("ours", "b"), b"other", 1 << 20).await;
+    let (file, _) = alice.put("ours", "a", &content, 1 << 20).await;
+    let (other, _) = alice.put("ours", "b", b"other", 1 << 20).await;
     let chunk = file.chunks()[0];
 
     let grant = |file: &Manifest| Query::Grant {
         file: file.id(),
         first: 0,
     };
-    let pass = alice.pass(grant(&file)).await.unwrap();
+    let pass = alice.request_pass(grant(&file)).await.unwrap();
     assert_eq!(alice.try_every_call(chunk, Some(pass)).await, [Ok(()); 5]);
 
-    let node = Caller::of(&cluster.config_for("nodes/data-1/identity")).await;
+    let node = Caller::connect(&cluster.config_for("nodes/data-1/identity")).await;
     let key = node
-        .ask(MetadataRequest::GrantKey { linearizable: true })
+        .call_leader(MetadataRequest::GrantKey { linearizable: true })
         .await;
     let Ok(Response::GrantKey(Some(key))) = key else {
         panic!("{key:?}")
@@ -318,7 +320,7 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
             now_ms() - GRANT_TTL_MS - 60_000,
         )
         .pass(0);
-    let of_other = alice.pass(grant(&other)).await.unwrap();
+    let other_file_pass = alice.request_pass(grant(&other)).await.unwrap();
 
     for (what, caller, shown) in [
         ("missing", &alice, None),
@@ -340,13 +342,13 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
                 ..pass
             }),
         ),
-        ("of another file", &alice, Some(of_other)),
+        ("of another file", &alice, Some(other_file_pass)),
         (
             "relabelled",
             &alice,
             Some(Pass {
                 file: file.id(),
-                ..of_other
+                ..other_file_pass
             }),
         ),
     ] {
@@ -357,13 +359,16 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
         );
     }
 
-    assert_eq!(mallory.pass(grant(&file)).await, Err(ErrorCode::Denied));
-    knowing_chunk_ids_gives_no_access(&mallory, &alice, (&file, &content)).await;
+    assert_eq!(
+        mallory.request_pass(grant(&file)).await,
+        Err(ErrorCode::Denied)
+    );
+    knowing_chunk_ids_gives_no_access(&mallory, &alice, &file, &content).await;
 
     // This file needs three grants. A change to another user's scopes invalidates the grants during
     // a download, which must still complete.
     let long = bytes(2, 300 << 16);
-    let source = Source::File(alice.put(("ours", "long"), &long, 1 << 16).await.0.id());
+    let source = Source::File(alice.put("ours", "long", &long, 1 << 16).await.0.id());
     assert!(
         alice
             .client
@@ -373,20 +378,20 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
             .is_complete()
     );
 
-    let [mut survives, mut ends] = [
+    let [mut first_download, mut second_download] = [
         alice.client.get(&source, None).await.unwrap(),
         alice.client.get(&source, None).await.unwrap(),
     ];
-    let mut received = survives.next().await.unwrap().unwrap().to_vec();
+    let mut received = first_download.next().await.unwrap().unwrap().to_vec();
 
-    let voided = alice.pass(grant(&file)).await.unwrap();
+    let voided = alice.request_pass(grant(&file)).await.unwrap();
     cluster.run(&["user", "set", "mallory"]);
     alice.wait_denied(chunk, Some(voided));
-    survives.copy_to(&mut received, None).await.unwrap();
+    first_download.copy_to(&mut received, None).await.unwrap();
     assert!(received == long);
 
     // Once Alice loses her own scope, her other download is denied.
-    let pass = alice.pass(grant(&file)).await.unwrap();
+    let pass = alice.request_pass(grant(&file)).await.unwrap();
     cluster.run(&["user", "set", "alice", "theirs:read"]);
     alice.wait_denied(chunk, Some(pass));
     assert_eq!(
@@ -395,17 +400,20 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
     );
 
     let started = Instant::now();
-    assert_eq!(ends.next().await.unwrap_err().code(), ErrorCode::Denied);
+    assert_eq!(
+        second_download.next().await.unwrap_err().code(),
+        ErrorCode::Denied
+    );
     assert!(started.elapsed() < TIMEOUT, "a denial is not retried");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
-async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum() {
-    let cluster = up(&["--feature-level", "5"]);
-    let alice = Caller::user(&cluster, "alice", "ours:write").await;
-    let mallory = Caller::user(&cluster, "mallory", "theirs:read").await;
-    let (file, _) = alice.put(("ours", "a"), b"secret", 1 << 20).await;
+async fn grants_apply_after_opt_in_and_without_quorum() {
+    let cluster = cluster_with_buckets(&["--feature-level", "5"]);
+    let alice = Caller::new_user(&cluster, "alice", "ours:write").await;
+    let mallory = Caller::new_user(&cluster, "mallory", "theirs:read").await;
+    let (file, _) = alice.put("ours", "a", b"secret", 1 << 20).await;
 
     assert!(
         cluster
@@ -462,8 +470,8 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
 
 #[test]
 #[ignore = "test-all"]
-fn a_gateway_reads_by_id_only_what_the_key_may_read() {
-    let cluster = up(&["--metadata", "1", "--gateway", "1"]);
+fn gateway_checks_key_rights_for_reads_by_cid() {
+    let cluster = cluster_with_buckets(&["--metadata", "1", "--gateway", "1"]);
     let cid = cluster.put(&cluster.write("in", &bytes(3, 48 << 20)), &["ours/big"]);
     let path = format!("GET /_cid/{cid}");
     let key_of = |user: &str, scope: &str| {

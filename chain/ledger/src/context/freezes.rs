@@ -17,14 +17,14 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless the module is `members` or `recovery`.
     pub fn set_suspended(&mut self, account: &AccountId, is_suspended: bool) -> Result<(), Fault> {
-        self.step(|this| [MEMBERS_MODULE, RECOVERY_MODULE].contains(&this.module))?;
+        self.checked_step(|this| [MEMBERS_MODULE, RECOVERY_MODULE].contains(&this.module))?;
 
         // Nobody could lift a suspension of the council.
         if self.is_suspended(account) != is_suspended && *account != crate::genesis::council() {
-            let mut all = self.state.get(&SUSPENDED, &()).unwrap_or_default();
-            all.retain(|other| other != account);
-            all.extend(is_suspended.then_some(*account));
-            self.state.put(&SUSPENDED, &(), &all);
+            let mut suspended = self.state.get(&SUSPENDED, &()).unwrap_or_default();
+            suspended.retain(|other| other != account);
+            suspended.extend(is_suspended.then_some(*account));
+            self.state.put(&SUSPENDED, &(), &suspended);
         }
         Ok(())
     }
@@ -74,7 +74,7 @@ impl Context<'_, '_> {
     /// [`Fault::Forbidden`] unless the caller is that module or a system module.
     #[doc(hidden)]
     pub fn mark_account(&mut self, module: u16, name: &str, intake: Intake) -> Result<(), Fault> {
-        self.step(|this| this.module == module || SYSTEM_MODULES.contains(&this.module))?;
+        self.checked_step(|this| this.module == module || SYSTEM_MODULES.contains(&this.module))?;
 
         let account = money::pot(module, name);
         accrual::stop_earning(self.state, self.time, &account);

@@ -43,7 +43,7 @@ impl Context<'_, '_> {
         asset: AssetId,
         units: u64,
     ) -> Result<(), MoneyError> {
-        self.step(|this| this.acts_for(from))?;
+        self.checked_step(|this| this.acts_for(from))?;
         self.check_not_frozen(from, asset)?;
         // When a module pays from its own account, it has already checked the recipient while
         // arranging the payment.
@@ -51,7 +51,7 @@ impl Context<'_, '_> {
             self.check_recipient(to)?;
         }
 
-        self.move_units((*from, *to), asset, units)
+        self.move_units(*from, *to, asset, units)
     }
 
     /// Creates an asset with a supply of zero. Returns `None` if no asset ids are left.
@@ -86,7 +86,7 @@ impl Context<'_, '_> {
     /// - [`MoneyError::Denied`] if the module does not act for the issuer, the cap would be exceeded, or `to` is
     ///   reserved.
     pub fn issue(&mut self, to: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
-        let supply = self.of_issuer(asset)?.supply.saturating_add(units);
+        let supply = self.require_issuer(asset)?.supply.saturating_add(units);
         self.check_recipient(to)?;
         if self
             .state
@@ -99,14 +99,17 @@ impl Context<'_, '_> {
 
         accrual::before_move(
             self.state,
-            (self.protocol, self.time),
-            (None, Some(to)),
-            (asset, units),
+            self.protocol,
+            self.time,
+            None,
+            Some(to),
+            asset,
+            units,
         );
         money::change_supply(self.state, asset, |supply| supply.checked_add(units))?;
-        money::give(self.state, (to, to), (asset, units), Some(&self.id))?;
+        money::credit(self.state, to, to, asset, units, Some(&self.id))?;
 
-        self.record(&LedgerEvent::Issue {
+        self.emit_ledger_event(&LedgerEvent::Issue {
             asset,
             to: *to,
             units,
@@ -122,7 +125,7 @@ impl Context<'_, '_> {
     /// - [`MoneyError::UnknownAsset`] if `units` is 0 and the asset does not exist.
     /// - [`MoneyError::Denied`] if the module does not act for `from`, or `from` is frozen.
     pub fn burn(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
-        self.step(|this| this.acts_for(from))?;
+        self.checked_step(|this| this.acts_for(from))?;
         self.check_not_frozen(from, asset)?;
         self.destroy(from, asset, units)
     }
@@ -133,8 +136,8 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] if the issuer is another account, or the asset has a supply.
     pub fn allow_reclaim(&mut self, asset: AssetId) -> Result<(), MoneyError> {
-        let known = self.of_issuer(asset)?;
-        self.step(|this| known.supply == 0 && this.pots.contains(&known.issuer))?;
+        let known = self.require_issuer(asset)?;
+        self.checked_step(|this| known.supply == 0 && this.pots.contains(&known.issuer))?;
         self.state.put(&RECLAIMERS, &asset, &self.module);
         Ok(())
     }
@@ -152,9 +155,9 @@ impl Context<'_, '_> {
         units: u64,
     ) -> Result<(), MoneyError> {
         if self.is_active(Rule::AttestationCorrections) && self.module == RESERVE_MODULE {
-            self.of_issuer(asset)?;
+            self.require_issuer(asset)?;
         } else {
-            self.step(|this| this.state.get(&RECLAIMERS, &asset) == Some(this.module))?;
+            self.checked_step(|this| this.state.get(&RECLAIMERS, &asset) == Some(this.module))?;
         }
         self.destroy(from, asset, units)
     }
@@ -163,16 +166,19 @@ impl Context<'_, '_> {
     fn destroy(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
         accrual::before_move(
             self.state,
-            (self.protocol, self.time),
-            (Some(from), None),
-            (asset, units),
+            self.protocol,
+            self.time,
+            Some(from),
+            None,
+            asset,
+            units,
         );
 
-        let taken = money::take(self.state, (from, from), (asset, units), Some(&self.id));
-        self.explained(taken)?;
+        let taken = money::debit(self.state, from, from, asset, units, Some(&self.id));
+        self.record_reason(taken)?;
         money::change_supply(self.state, asset, |supply| supply.checked_sub(units))?;
 
-        self.record(&LedgerEvent::Burn {
+        self.emit_ledger_event(&LedgerEvent::Burn {
             asset,
             from: *from,
             units,
@@ -188,10 +194,10 @@ impl Context<'_, '_> {
     /// [`Fault::BadSymbol`] or [`Fault::SymbolTaken`]; [`Fault::AboveCap`] if the supply exceeds the cap;
     /// [`Fault::Forbidden`] if the module does not act for the issuer, or the asset already has terms.
     pub fn set_terms(&mut self, asset: AssetId, terms: &AssetTerms) -> Result<(), MoneyError> {
-        let known = self.of_issuer(asset)?;
+        let known = self.require_issuer(asset)?;
         let is_new = known.supply == 0 || matches!(self.authority, Authority::Genesis);
         let binds_holders = terms.cap.is_some() || terms.freezable;
-        self.step(|this| {
+        self.checked_step(|this| {
             this.state.get(&ASSET_TERMS, &asset).is_none() && (is_new || !binds_holders)
         })?;
 
@@ -216,7 +222,7 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] if the module does not act for the current issuer.
     pub fn set_issuer(&mut self, asset: AssetId, issuer: AccountId) -> Result<(), MoneyError> {
-        let known = self.of_issuer(asset)?;
+        let known = self.require_issuer(asset)?;
         self.check_account(&issuer)?;
         self.state
             .write(keys::asset(asset), &Asset { issuer, ..known });
@@ -234,8 +240,8 @@ impl Context<'_, '_> {
         account: &AccountId,
         frozen: bool,
     ) -> Result<(), MoneyError> {
-        self.of_issuer(asset)?;
-        self.step(|this| this.is_freezable(asset))?;
+        self.require_issuer(asset)?;
+        self.checked_step(|this| this.is_freezable(asset))?;
 
         let key = FROZEN.key(&(asset, account.prefix()));
         if frozen {
@@ -247,12 +253,12 @@ impl Context<'_, '_> {
     }
 
     /// Returns an asset, if the module acts for its issuer.
-    pub(super) fn of_issuer(&mut self, asset: AssetId) -> Result<Asset, MoneyError> {
+    pub(super) fn require_issuer(&mut self, asset: AssetId) -> Result<Asset, MoneyError> {
         let known: Asset = self
             .state
             .read(&keys::asset(asset))
             .ok_or(MoneyError::UnknownAsset(asset))?;
-        self.step(|this| this.acts_for(&known.issuer))?;
+        self.checked_step(|this| this.acts_for(&known.issuer))?;
         Ok(known)
     }
 
@@ -270,23 +276,24 @@ impl Context<'_, '_> {
     #[doc(hidden)]
     pub fn give_back(
         &mut self,
-        (pot, owner): (&AccountId, &AccountId),
+        pot: &AccountId,
+        owner: &AccountId,
         asset: AssetId,
         units: u64,
     ) -> Result<(), MoneyError> {
-        if !self.is_active(Rule::Freezes) || !freeze::blocks(self.state, pot, asset) {
+        if !self.is_active(Rule::Freezes) || !freeze::blocks_debit(self.state, pot, asset) {
             return self.transfer((pot, owner), asset, units);
         }
 
-        self.step(|this| this.pots.contains(pot))?;
-        self.move_units((*pot, *owner), asset, units)
+        self.checked_step(|this| this.pots.contains(pot))?;
+        self.move_units(*pot, *owner, asset, units)
     }
 
     /// Fails if a freeze of any kind keeps an asset from leaving an account.
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn check_not_frozen(&self, account: &AccountId, asset: AssetId) -> Result<(), Fault> {
-        if self.is_active(Rule::Suspensions) && freeze::blocks(self.state, account, asset) {
+        if self.is_active(Rule::Suspensions) && freeze::blocks_debit(self.state, account, asset) {
             return Err(Fault::Suspended);
         }
 
@@ -343,13 +350,14 @@ impl Context<'_, '_> {
     /// Moves units. The caller has checked that it may debit `from`.
     pub(super) fn move_units(
         &mut self,
-        (from, to): (AccountId, AccountId),
+        from: AccountId,
+        to: AccountId,
         asset: AssetId,
         units: u64,
     ) -> Result<(), MoneyError> {
         self.check_not_reserved(&to)?;
         if self.state.read::<Asset>(&keys::asset(asset)).is_none() {
-            return self.explained(Err(MoneyError::UnknownAsset(asset)));
+            return self.record_reason(Err(MoneyError::UnknownAsset(asset)));
         }
 
         if self.is_active(Rule::IdleModuleAccounts) && self.pots.contains(&to) {
@@ -357,16 +365,19 @@ impl Context<'_, '_> {
         }
         accrual::before_move(
             self.state,
-            (self.protocol, self.time),
-            (Some(&from), Some(&to)),
-            (asset, units),
+            self.protocol,
+            self.time,
+            Some(&from),
+            Some(&to),
+            asset,
+            units,
         );
 
-        let taken = money::take(self.state, (&from, &to), (asset, units), Some(&self.id));
-        self.explained(taken)?;
-        money::give(self.state, (&to, &from), (asset, units), Some(&self.id))?;
+        let taken = money::debit(self.state, &from, &to, asset, units, Some(&self.id));
+        self.record_reason(taken)?;
+        money::credit(self.state, &to, &from, asset, units, Some(&self.id))?;
 
-        self.record(&LedgerEvent::Transfer {
+        self.emit_ledger_event(&LedgerEvent::Transfer {
             asset,
             from,
             to,

@@ -14,7 +14,7 @@ use crate::ids::{AccountId, AssetId};
 use crate::keys;
 use crate::money::{MoneyError, fee_pot, pot};
 use crate::parameters::{BadParameters, Parameters};
-use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES, PERMITS};
+use crate::protocol::{self, ModuleParameter, NEXT_MODULE_PARAMETERS, NEXT_PROTOCOL, PERMITS};
 use crate::rules::Rule;
 use crate::seats::{NextSeats, Seats, SeatsError, is_address};
 
@@ -32,8 +32,8 @@ pub(super) const RECOVERY_MODULE: u16 = 22;
 impl Context<'_, '_> {
     /// Charges one step, and checks that the caller is a system module or `gov`. For any other
     /// module, the transaction fails and is rolled back, even if this error is ignored.
-    fn govern(&mut self) -> Result<(), Fault> {
-        self.step(|this| SYSTEM_MODULES.contains(&this.module) || this.module == GOV_MODULE)
+    fn require_governance(&mut self) -> Result<(), Fault> {
+        self.checked_step(|this| SYSTEM_MODULES.contains(&this.module) || this.module == GOV_MODULE)
     }
 
     /// Requests a new epoch with the same validators, in which the next protocol version is in force. The caller
@@ -55,7 +55,8 @@ impl Context<'_, '_> {
     ///
     /// Returns the reason if a parameter is unknown or out of range.
     pub fn change_module_parameters(&mut self, changes: Vec<(String, u64)>) -> Result<(), String> {
-        self.govern().map_err(|fault| fault.to_string())?;
+        self.require_governance()
+            .map_err(|fault| fault.to_string())?;
 
         // From protocol 4, the chain's own parameters can be named too, so that two decisions do not undo each other.
         if self.is_active(Rule::NamedChainParameters) {
@@ -71,7 +72,7 @@ impl Context<'_, '_> {
         for (name, value) in &changes {
             ModuleParameter::check(self.parameters, self.protocol, name, *value)?;
         }
-        protocol::merge(self.state, &NEXT_VALUES, changes);
+        protocol::merge(self.state, &NEXT_MODULE_PARAMETERS, changes);
         Ok(())
     }
 
@@ -81,7 +82,9 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless this is a system module or `members`.
     pub fn set_permit(&mut self, account: &AccountId, permitted: bool) -> Result<(), Fault> {
-        self.step(|this| SYSTEM_MODULES.contains(&this.module) || this.module == MEMBERS_MODULE)?;
+        self.checked_step(|this| {
+            SYSTEM_MODULES.contains(&this.module) || this.module == MEMBERS_MODULE
+        })?;
         if permitted {
             self.state.put(&PERMITS, account, &())
         } else {
@@ -101,9 +104,9 @@ impl Context<'_, '_> {
         asset: AssetId,
         units: u64,
     ) -> Result<(), MoneyError> {
-        self.govern()?;
+        self.require_governance()?;
         self.check_account(to)?;
-        self.move_units((fee_pot(), *to), asset, units)
+        self.move_units(fee_pot(), *to, asset, units)
     }
 
     /// Returns the current validators and any pending change.
@@ -114,7 +117,7 @@ impl Context<'_, '_> {
 
     /// Returns the validator set of the current epoch or one of the seven before it, and otherwise `None`.
     pub fn validators_of(&self, epoch: Epoch) -> Option<ValidatorSet> {
-        self.seats().set(self.state, epoch)
+        self.seats().validator_set(self.state, epoch)
     }
 
     /// Requests a new epoch with these validators.
@@ -124,10 +127,10 @@ impl Context<'_, '_> {
     /// - [`SeatsError::Due`] if another change is pending.
     /// - [`SeatsError::Set`] if the keys are not a valid validator set.
     pub fn change_seats(&mut self, keys: Vec<PublicKey>) -> Result<(), SeatsError> {
-        let _ = self.govern();
+        let _ = self.require_governance();
 
         let mut seats = self.seats();
-        self.explained(seats.ask(NextSeats {
+        self.record_reason(seats.request_change(NextSeats {
             asked: self.sequence,
             keys,
             rejoined: Vec::new(),
@@ -144,11 +147,11 @@ impl Context<'_, '_> {
     /// - [`SeatsError::Due`] if another change is pending.
     /// - [`SeatsError::TooSoon`] if the last rejoin was less than ten minutes ago.
     pub fn rejoin(&mut self, key: PublicKey, nonce: Nonce) -> Result<(), SeatsError> {
-        let _ = self.govern();
+        let _ = self.require_governance();
 
         let mut seats = self.seats();
         let keys = seats.keys.clone();
-        seats.ask(NextSeats {
+        seats.request_change(NextSeats {
             asked: self.sequence,
             keys,
             rejoined: vec![(key, nonce)],
@@ -166,19 +169,19 @@ impl Context<'_, '_> {
     /// Returns [`BadParameters`] if `next` is invalid, changes `checkpoint_interval`, or charges fees in an
     /// asset that does not exist.
     pub fn change_parameters(&mut self, next: &Parameters) -> Result<(), BadParameters> {
-        let _ = self.govern();
-        self.explained(Parameters::of(self.state).check_next(next, self.state))?;
+        let _ = self.require_governance();
+        self.record_reason(Parameters::of(self.state).check_next(next, self.state))?;
         self.state.write(keys::next_parameters(), next);
         Ok(())
     }
 
     /// Sets a validator's network address. Returns false if it is empty, too long or not visible ASCII.
     pub fn set_address(&mut self, key: &PublicKey, address: &String) -> bool {
-        let fine = self.govern().is_ok() && is_address(address);
-        if fine {
+        let is_accepted = self.require_governance().is_ok() && is_address(address);
+        if is_accepted {
             self.state.write(keys::address(key), address);
         }
-        fine
+        is_accepted
     }
 
     /// Sets the keys that sign for the module's own account with this name. Its nonces do not change.
@@ -192,7 +195,7 @@ impl Context<'_, '_> {
         keys: Vec<PublicKey>,
         threshold: u8,
     ) -> Result<(), BadKeys> {
-        self.step(|this| this.module == EQUITY_MODULE)
+        self.checked_step(|this| this.module == EQUITY_MODULE)
             .map_err(|_| BadKeys)?;
 
         let id = pot(self.module, name);
@@ -212,7 +215,9 @@ impl Context<'_, '_> {
     ///
     /// Returns [`BadKeys`] if they are invalid (see [`Account::set_keys`]).
     pub fn set_keys(&mut self, keys: Vec<PublicKey>, threshold: u8) -> Result<(), BadKeys> {
-        let (Ok(()), Authority::Transaction(transaction)) = (self.govern(), self.authority) else {
+        let (Ok(()), Authority::Transaction(transaction)) =
+            (self.require_governance(), self.authority)
+        else {
             return Err(BadKeys);
         };
 
@@ -237,7 +242,7 @@ impl Context<'_, '_> {
     ///
     /// Returns [`BadKeys`] unless the module is `recovery`.
     pub fn replace_key(&mut self, id: &AccountId, key: PublicKey) -> Result<(), BadKeys> {
-        self.step(|this| this.module == RECOVERY_MODULE)
+        self.checked_step(|this| this.module == RECOVERY_MODULE)
             .map_err(|_| BadKeys)?;
 
         let mut account = self
@@ -288,7 +293,7 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless the module is `members`.
     pub fn grant_allowance(&mut self, account: &AccountId, units: u64) -> Result<u64, Fault> {
-        self.step(|this| this.module == MEMBERS_MODULE)?;
+        self.checked_step(|this| this.module == MEMBERS_MODULE)?;
         Ok(crate::allowance::raise(self.state, account, units))
     }
 }

@@ -60,7 +60,7 @@ impl Context<'_, '_> {
             },
         );
 
-        self.record(&LedgerEvent::Hold {
+        self.emit_ledger_event(&LedgerEvent::Hold {
             hold: id,
             state: HoldState::Placed,
             terms,
@@ -93,7 +93,7 @@ impl Context<'_, '_> {
     pub fn capture(&mut self, id: u64, units: u64) -> Result<(), MoneyError> {
         let hold = self.own_hold(id)?;
         self.check_not_frozen(&hold.terms.payer, hold.terms.asset)?;
-        self.close_hold((id, hold), HoldState::Captured, units)
+        self.close_hold(id, hold, HoldState::Captured, units)
     }
 
     /// Pays `units` of a hold to its payee, and leaves the hold open with the rest. Needs protocol 3.
@@ -102,7 +102,7 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::capture`].
     pub fn capture_part(&mut self, id: u64, units: u64) -> Result<(), MoneyError> {
-        self.step(|this| this.is_active(Rule::PartialCaptures))?;
+        self.checked_step(|this| this.is_active(Rule::PartialCaptures))?;
         let mut hold = self.own_hold(id)?;
         let HoldTerms {
             payer,
@@ -119,7 +119,7 @@ impl Context<'_, '_> {
             wanted: units,
         })?;
         self.state.put(&HOLDS, &Position(id.into()), &hold);
-        self.move_units((held(), payee), asset, units)
+        self.move_units(held(), payee, asset, units)
     }
 
     /// Closes a hold, and returns all its units to the payer.
@@ -128,20 +128,21 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::hold`].
     pub fn void(&mut self, id: u64) -> Result<(), MoneyError> {
-        self.close_hold((id, self.own_hold(id)?), HoldState::Voided, 0)
+        self.close_hold(id, self.own_hold(id)?, HoldState::Voided, 0)
     }
 
     /// Closes an expired hold and refunds its payer. Runs as a scheduled action of the ledger.
-    pub(super) fn expire(&mut self, id: u64) -> Result<(), MoneyError> {
+    pub(super) fn expire_hold(&mut self, id: u64) -> Result<(), MoneyError> {
         let hold = self
             .get(&HOLDS, &Position(id.into()))
             .ok_or(Fault::UnknownHold)?;
-        self.close_hold((id, hold), HoldState::Expired, 0)
+        self.close_hold(id, hold, HoldState::Expired, 0)
     }
 
     fn close_hold(
         &mut self,
-        (id, hold): (u64, Hold),
+        id: u64,
+        hold: Hold,
         state: HoldState,
         paid: u64,
     ) -> Result<(), MoneyError> {
@@ -156,7 +157,7 @@ impl Context<'_, '_> {
             units,
             ..
         } = hold.terms;
-        let rest = self.explained(units.checked_sub(paid).ok_or(MoneyError::TooLittle {
+        let rest = self.record_reason(units.checked_sub(paid).ok_or(MoneyError::TooLittle {
             asset,
             has: units,
             wanted: paid,
@@ -166,12 +167,12 @@ impl Context<'_, '_> {
             .into_iter()
             .filter(|(_, units)| *units > 0)
         {
-            self.move_units((held(), to), asset, units)?;
+            self.move_units(held(), to, asset, units)?;
         }
 
         due::cancel(self.state, Priority::User, 0, Position(hold.expiry));
         self.state.remove(HOLDS.key(&Position(id.into())));
-        self.record(&LedgerEvent::Hold {
+        self.emit_ledger_event(&LedgerEvent::Hold {
             hold: id,
             state,
             terms: hold.terms,

@@ -16,8 +16,8 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] if there is a stream, the asset has a supply, or the module does not act for its issuer.
     pub fn open_stream(&mut self, asset: AssetId, idle: &[AccountId]) -> Result<(), MoneyError> {
-        let supply = self.of_issuer(asset)?.supply;
-        self.step(|this| {
+        let supply = self.require_issuer(asset)?.supply;
+        self.checked_step(|this| {
             this.is_active(Rule::Dividends) && supply == 0 && this.state.get(&STREAM, &()).is_none()
         })?;
 
@@ -39,9 +39,16 @@ impl Context<'_, '_> {
 
     /// Returns the stream advanced to this block's time, if the predicate allows the module to
     /// change it.
-    fn stream(&mut self, may: impl FnOnce(&Self, &Stream) -> bool) -> Result<Stream, Fault> {
+    fn stream_for_update(
+        &mut self,
+        is_allowed: impl FnOnce(&Self, &Stream) -> bool,
+    ) -> Result<Stream, Fault> {
         let stream = self.state.get(&STREAM, &());
-        self.step(|this| stream.as_ref().is_some_and(|stream| may(this, stream)))?;
+        self.checked_step(|this| {
+            stream
+                .as_ref()
+                .is_some_and(|stream| is_allowed(this, stream))
+        })?;
         let mut stream = stream.ok_or(Fault::Forbidden)?;
         stream.advance(self.time);
         Ok(stream)
@@ -53,7 +60,7 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless the module has opened the stream.
     pub fn fund_stream(&mut self, units: u64, until: Time) -> Result<(), Fault> {
-        let mut stream = self.stream(|this, stream| stream.module == this.module)?;
+        let mut stream = self.stream_for_update(|this, stream| stream.module == this.module)?;
         stream.pending = stream.pending.saturating_add(units);
         stream.until_ms = until.0;
         self.state.put(&STREAM, &(), &stream);
@@ -66,12 +73,12 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::fund_stream`], and if the account is idle.
     pub fn take_accrued(&mut self, account: &AccountId) -> Result<u64, Fault> {
-        let stream = self.stream(|this, stream| {
+        let stream = self.stream_for_update(|this, stream| {
             stream.module == this.module && !stream.is_idle(this.state, account)
         })?;
 
         let mut share = stream.share(self.state, account);
-        let units = share.take();
+        let units = share.take_whole_units();
         self.state.put(&SHARES, &account.prefix(), &share);
         self.state.put(&STREAM, &(), &stream);
         Ok(units)
@@ -89,7 +96,7 @@ impl Context<'_, '_> {
         owner: &AccountId,
         units: u64,
     ) -> Result<(), Fault> {
-        let mut stream = self.stream(|this, stream| {
+        let mut stream = self.stream_for_update(|this, stream| {
             this.pots.contains(pot)
                 && stream.is_idle(this.state, pot)
                 && !stream.is_idle(this.state, owner)
@@ -115,7 +122,7 @@ impl Context<'_, '_> {
     /// As [`Self::fund_stream`].
     pub fn set_idle(&mut self, account: &AccountId) -> Result<(), Fault> {
         let asset = self
-            .stream(|this, stream| stream.module == this.module)?
+            .stream_for_update(|this, stream| stream.module == this.module)?
             .asset;
         crate::accrual::exclude(self.state, self.time, account, asset);
         Ok(())

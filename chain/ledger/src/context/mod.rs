@@ -21,7 +21,7 @@ use wmall_rbft::{ChainId, Sequence, Time};
 pub(crate) use self::governance::GOV_MODULE;
 use crate::account::Account;
 use crate::block::Event;
-use crate::codec::length;
+use crate::codec::encoded_len;
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::ids::{AccountId, TransactionId};
@@ -61,7 +61,7 @@ pub(crate) enum Authority<'a> {
 }
 
 /// Passes a request, with the number of the calling module, to [`crate::Runtime::serve`].
-pub(crate) type Serve<'a> = &'a dyn Fn(u16, &Body, &mut Context<'_, '_>) -> Result<(), u16>;
+pub(crate) type ServeFn<'a> = &'a dyn Fn(u16, &Body, &mut Context<'_, '_>) -> Result<(), u16>;
 
 /// The execution context of one transaction. All its changes are rolled back if the module returns an error.
 pub struct Context<'a, 'b> {
@@ -72,7 +72,7 @@ pub struct Context<'a, 'b> {
     authority: Authority<'a>,
     parameters: &'a [ModuleParameter],
     /// `None` while a call is being served, and in the genesis.
-    serve: Option<Serve<'a>>,
+    serve: Option<ServeFn<'a>>,
     /// Whether the module that serves the next call may call a third module.
     may_nest: bool,
     /// The result code of a failed call. The transaction then fails, whatever the caller returns.
@@ -85,7 +85,7 @@ pub struct Context<'a, 'b> {
     max_work: u64,
     appointed: Vec<AccountId>,
     /// Whether the module has attempted something forbidden. It then fails, whatever it returns.
-    has_trespassed: bool,
+    has_violation: bool,
     /// Why the transaction was rejected. Simulations report it; it is not part of any receipt or hash.
     reason: Option<String>,
     details: Option<Vec<u8>>,
@@ -102,12 +102,12 @@ pub struct Context<'a, 'b> {
 }
 
 /// One invocation of a module: the inputs from which its `Context` is created.
-pub(crate) struct Call<'a> {
+pub(crate) struct ModuleCall<'a> {
     pub(crate) module: u16,
     pub(crate) protocol: u16,
     pub(crate) authority: Authority<'a>,
     pub(crate) parameters: &'a [ModuleParameter],
-    pub(crate) serve: Option<Serve<'a>>,
+    pub(crate) serve: Option<ServeFn<'a>>,
     pub(crate) block: (ChainId, Sequence, Time),
     /// The sender and the id of the transaction.
     pub(crate) origin: (AccountId, TransactionId),
@@ -115,7 +115,7 @@ pub(crate) struct Call<'a> {
 }
 
 /// The outcome of running a module.
-pub(crate) struct Ran {
+pub(crate) struct ModuleOutcome {
     /// The events, or the result code of the failure.
     pub(crate) result: Result<Vec<Event>, u16>,
     pub(crate) reason: Option<String>,
@@ -125,13 +125,13 @@ pub(crate) struct Ran {
     pub(crate) appointed: Vec<AccountId>,
 }
 
-impl<'a> Call<'a> {
+impl<'a> ModuleCall<'a> {
     /// Runs `module`. The caller keeps or discards its changes to `state`.
     pub(crate) fn run(
         self,
         state: &'a mut Overlay<'_>,
         module: impl FnOnce(&mut Context<'_, '_>) -> Result<(), u16>,
-    ) -> Ran {
+    ) -> ModuleOutcome {
         let Self {
             module: number,
             protocol,
@@ -157,7 +157,7 @@ impl<'a> Call<'a> {
             work: Cell::new(0),
             max_work,
             appointed: Vec::new(),
-            has_trespassed: false,
+            has_violation: false,
             reason: None,
             details: None,
             chain,
@@ -173,11 +173,11 @@ impl<'a> Call<'a> {
         // Exceeding the work limit or attempting a forbidden step overrides the module's own
         // result.
         let fault = if context.charge(0) {
-            context.has_trespassed.then_some(Fault::Forbidden)
+            context.has_violation.then_some(Fault::Forbidden)
         } else {
             Some(Fault::OutOfWork)
         };
-        Ran {
+        ModuleOutcome {
             result: fault
                 .map_or(done, |fault| Err(fault as u16))
                 .map(|()| context.events),
@@ -191,7 +191,7 @@ impl<'a> Call<'a> {
 
 /// Returns the account if the transaction's signers are authorized for it. An unused account is created if
 /// one of the signers is the key that its id is derived from.
-pub(crate) fn signed_for(
+pub(crate) fn authorized_account(
     state: &Overlay<'_>,
     transaction: &Transaction,
     id: &AccountId,
@@ -231,7 +231,7 @@ impl Context<'_, '_> {
     }
 
     /// Records the error of a failed step as the reason. See [`Self::reject`].
-    fn explained<T, E: ToString>(&mut self, step: Result<T, E>) -> Result<T, E> {
+    fn record_reason<T, E: ToString>(&mut self, step: Result<T, E>) -> Result<T, E> {
         step.inspect_err(|error| self.reason = Some(error.to_string()))
     }
 
@@ -246,13 +246,13 @@ impl Context<'_, '_> {
 
     /// Charges one step, and checks the module's permission with the predicate. Protocol 1 allows
     /// everything.
-    fn step(&mut self, may: impl FnOnce(&Self) -> bool) -> Result<(), Fault> {
+    fn checked_step(&mut self, is_allowed: impl FnOnce(&Self) -> bool) -> Result<(), Fault> {
         if !self.charge(STEP_WORK) {
             return Err(Fault::OutOfWork);
         }
 
-        self.has_trespassed |= self.is_active(Rule::Confinement) && !may(self);
-        if self.has_trespassed {
+        self.has_violation |= self.is_active(Rule::Confinement) && !is_allowed(self);
+        if self.has_violation {
             Err(Fault::Forbidden)
         } else {
             Ok(())
@@ -264,7 +264,7 @@ impl Context<'_, '_> {
         let Authority::Transaction(transaction) = self.authority else {
             return false;
         };
-        self.charge(READ_WORK) && signed_for(self.state, transaction, account).is_some()
+        self.charge(READ_WORK) && authorized_account(self.state, transaction, account).is_some()
     }
 
     /// Returns the module's own account with this name, which the module may debit.
@@ -294,7 +294,7 @@ impl Context<'_, '_> {
                 Authority::Transaction(transaction) => {
                     transaction.unsigned.sender == *account
                         || self.charge(READ_WORK)
-                            && signed_for(self.state, transaction, account).is_some()
+                            && authorized_account(self.state, transaction, account).is_some()
                             && !self.is_suspended(account)
                 }
                 Authority::Account(only) => only == *account,
@@ -318,7 +318,7 @@ impl Context<'_, '_> {
     ///
     /// Returns the other module's result code. The transaction then fails, even if the caller ignores the error.
     pub fn call(&mut self, request: &Body) -> Result<(), u16> {
-        self.step(|this| this.serve.is_some())
+        self.checked_step(|this| this.serve.is_some())
             .map_err(|fault| fault as u16)?;
 
         let serve = self.serve.take().ok_or(Fault::Forbidden as u16)?;
@@ -341,7 +341,7 @@ impl Context<'_, '_> {
     /// Returns the current value of a module parameter.
     pub fn parameter(&self, parameter: &ModuleParameter) -> u64 {
         self.charge(READ_WORK);
-        parameter.of(self.state)
+        parameter.current_value(self.state)
     }
 
     fn read_key<T: Decode<()>>(&self, key: &Key) -> Option<T> {
@@ -350,9 +350,9 @@ impl Context<'_, '_> {
 
     /// Charges a write of `bytes` bytes to a table of `owner`, and returns whether the write is
     /// allowed.
-    fn may_write(&mut self, owner: u16, bytes: usize) -> bool {
-        self.has_trespassed |= self.is_active(Rule::Confinement) && owner != self.module;
-        self.charge(WRITE_WORK.saturating_add(bytes as u64)) && !self.has_trespassed
+    fn charge_write(&mut self, owner: u16, bytes: usize) -> bool {
+        self.has_violation |= self.is_active(Rule::Confinement) && owner != self.module;
+        self.charge(WRITE_WORK.saturating_add(bytes as u64)) && !self.has_violation
     }
 
     /// Reads an entry of a table of protocol 1. New tables use [`Self::get`].
@@ -363,7 +363,7 @@ impl Context<'_, '_> {
     /// Writes an entry of a table of protocol 1. `module` must be the module's own number. New tables use
     /// [`Self::put`].
     pub fn write<T: Encode>(&mut self, module: u16, table: &str, entry: &[u8], value: &T) {
-        if self.may_write(module, length(value)) {
+        if self.charge_write(module, encoded_len(value)) {
             self.state.write(keys::entry(module, table, entry), value);
         }
     }
@@ -375,7 +375,7 @@ impl Context<'_, '_> {
         key: &K,
     ) -> Option<V> {
         self.read_key(&table.key(key))
-            .filter(|value: &V| self.charge(length(value) as u64))
+            .filter(|value: &V| self.charge(encoded_len(value) as u64))
     }
 
     /// Writes an entry of the module's own table.
@@ -385,14 +385,14 @@ impl Context<'_, '_> {
         key: &K,
         value: &V,
     ) {
-        if self.may_write(table.module, length(value)) {
+        if self.charge_write(table.module, encoded_len(value)) {
             self.state.put(table, key, value);
         }
     }
 
     /// Deletes an entry of the module's own table.
     pub fn delete<K: TableKey, V: Encode + Decode<()>>(&mut self, table: &Table<K, V>, key: &K) {
-        if self.may_write(table.module, 0) {
+        if self.charge_write(table.module, 0) {
             self.state.remove(table.key(key));
         }
     }
@@ -410,13 +410,13 @@ impl Context<'_, '_> {
         }
 
         let mut found = self.state.scan(table, range, max);
-        found.retain(|(_, value)| self.charge(length(value) as u64));
+        found.retain(|(_, value)| self.charge(encoded_len(value) as u64));
         found
     }
 
     /// Emits an event under `topic`.
     pub fn emit(&mut self, topic: String, data: Vec<u8>) {
-        if self.may_write(self.module, topic.len().saturating_add(data.len())) {
+        if self.charge_write(self.module, topic.len().saturating_add(data.len())) {
             self.events.push(Event {
                 module: self.module,
                 topic,
@@ -426,7 +426,7 @@ impl Context<'_, '_> {
     }
 
     /// Emits a ledger event. Its work is included in the charge for the step that caused it.
-    fn record(&mut self, event: &LedgerEvent) {
+    fn emit_ledger_event(&mut self, event: &LedgerEvent) {
         if self.is_active(Rule::LedgerEvents) {
             self.events.push(event.event());
         }

@@ -5,7 +5,7 @@ use wmall_rbft::Time;
 
 use super::{Context, STEP_WORK};
 use crate::codec::{decode, encode};
-use crate::due::{self, Due, Priority};
+use crate::due::{self, DueAction, Priority};
 use crate::fault::Fault;
 use crate::rules::Rule;
 use crate::table::Position;
@@ -51,7 +51,7 @@ impl Context<'_, '_> {
     ) {
         self.schedule_at(
             priority,
-            Some(due::named(self.module, at, name)),
+            Some(due::named_position(self.module, at, name)),
             at,
             payload,
         );
@@ -76,7 +76,7 @@ impl Context<'_, '_> {
             self.state,
             priority,
             self.module,
-            due::named(self.module, at, name),
+            due::named_position(self.module, at, name),
         )
     }
 
@@ -94,14 +94,14 @@ impl Context<'_, '_> {
 
     /// Runs a scheduled action of the ledger itself. The payload's length identifies the action: a
     /// `u128` resumes postponed actions from that position, and a `u64` expires that hold.
-    pub(crate) fn run_own(&mut self, payload: &[u8]) -> Result<(), Fault> {
+    pub(crate) fn run_ledger_action(&mut self, payload: &[u8]) -> Result<(), Fault> {
         if let Ok(from) = decode(payload) {
             self.resume_postponed(from);
             return Ok(());
         }
 
         let hold = decode(payload).map_err(|_| Fault::UnknownHold)?;
-        self.expire(hold).map_err(|_| Fault::UnknownHold)
+        self.expire_hold(hold).map_err(|_| Fault::UnknownHold)
     }
 
     fn schedule_at(
@@ -137,7 +137,7 @@ impl Context<'_, '_> {
             self.state,
             priority,
             place,
-            Due::new(at, self.chain, self.sender, self.id, body),
+            DueAction::new(at, self.chain, self.sender, self.id, body),
         )
     }
 }

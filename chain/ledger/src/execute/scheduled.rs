@@ -2,12 +2,12 @@
 
 use wmall_rbft::{ChainId, Digest};
 
-use super::Execution;
+use super::BlockExecution;
 use crate::allowance::{self, Allowance};
 use crate::bill::lacks_permit;
 use crate::block::Receipt;
 use crate::context::{Authority, BLOCK_WORK, GOV_MODULE, TRANSACTION_WORK};
-use crate::due::{self, Cursor, DUE_AT_ONCE, Due, FailedAction, Priority};
+use crate::due::{self, DUE_AT_ONCE, DueAction, FailedAction, Priority, ScheduleCursor};
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::genesis::council;
@@ -22,7 +22,7 @@ use crate::table::Position;
 const MIN_WORK: u64 = 32 << 10;
 const WORK_PER_TRANSACTION: u64 = 512;
 
-impl Execution<'_> {
+impl BlockExecution<'_> {
     /// Runs the actions that are due, up to [`DUE_AT_ONCE`] and half of the block's work. Returns their receipts.
     pub(super) fn run_due(&mut self, state: &mut Overlay<'_>) -> Vec<Receipt> {
         let mut receipts = Vec::new();
@@ -55,7 +55,7 @@ impl Execution<'_> {
         state.remove(UPGRADED_FROM.key(&()));
 
         for body in self.runtime.migrations(from) {
-            let due = Due::new(
+            let due = DueAction::new(
                 self.block.time,
                 ChainId(Digest([0; 32])),
                 council(),
@@ -64,7 +64,7 @@ impl Execution<'_> {
             );
             due::insert(state, Priority::System, None, due);
         }
-        state.keep();
+        state.commit();
     }
 
     /// Runs due actions of one priority until none is left, or the block reaches its limit of
@@ -82,26 +82,26 @@ impl Execution<'_> {
             DUE_AT_ONCE
         };
 
-        let mut cursor = Cursor::new(priority);
+        let mut cursor = ScheduleCursor::new(priority);
         while receipts.len() < max
             && self.work < max_work
             && let Some((place, due)) = cursor.pop(state, self.block.time)
         {
             // Keep the removal from the queue, so that rolling back a failed action does not
             // restore it.
-            state.keep();
-            receipts.extend(self.run_one(state, place, due, priority, receipts.len() as u32));
+            state.commit();
+            receipts.extend(self.run_action(state, place, due, priority, receipts.len() as u32));
             cursor.rewind(state);
-            state.keep();
+            state.commit();
         }
     }
 
     /// Runs a scheduled action and returns its receipt, or `None` if a freeze postpones the action.
-    fn run_one(
+    fn run_action(
         &mut self,
         state: &mut Overlay<'_>,
         place: Option<Position>,
-        due: Due,
+        due: DueAction,
         priority: Priority,
         index: u32,
     ) -> Option<Receipt> {
@@ -109,20 +109,22 @@ impl Execution<'_> {
         let module = due.body.module;
         let height = self.block.sequence.0;
         let origin = (due.chain(), due.sender, due.by);
-        let ran = self.call(
+        let outcome = self.call(
             state,
-            (module, Authority::Schedule),
+            module,
+            Authority::Schedule,
             origin,
             TRANSACTION_WORK,
             |context| match module {
                 0 => context
-                    .run_own(&due.body.payload)
+                    .run_ledger_action(&due.body.payload)
                     .map_err(|fault| fault as u16),
                 _ => runtime.run_due(&due.body, context),
             },
         );
 
-        let is_blocked = ran.result == Err(Fault::Suspended as u16) && priority == Priority::User;
+        let is_blocked =
+            outcome.result == Err(Fault::Suspended as u16) && priority == Priority::User;
         if is_blocked && Rule::Freezes.is_active(self.rules.protocol) {
             state.discard();
             due::postpone(state, place, due);
@@ -139,7 +141,7 @@ impl Execution<'_> {
             }
             .event(),
         ];
-        let code = ran
+        let code = outcome
             .result
             .map(|emitted| events.extend(emitted))
             .err()
@@ -165,7 +167,7 @@ impl Execution<'_> {
             if !is_sponsored {
                 Allowance::default().share(state, &[]);
             } else {
-                allowance::refill(state, &events, &ran.appointed);
+                allowance::refill(state, &events, &outcome.appointed);
             }
         }
 

@@ -11,10 +11,10 @@ use crate::keys::Key;
 use crate::trie::{Hasher, bit};
 
 /// A page caches a node if the keys under it share at least this many further bits.
-const LONG: usize = 16;
+const LONG_PREFIX_BITS: usize = 16;
 /// A page also caches the nodes this many bits below its root, so that a change rehashes only a quarter of
 /// the page.
-const QUARTER: usize = 2;
+const QUARTER_DEPTH: usize = 2;
 
 /// A leaf, and whether it has changed since the page was written.
 #[derive(Debug, Clone, Copy)]
@@ -24,18 +24,18 @@ pub(super) struct UpdatedLeaf<'a> {
 }
 
 /// Computes the nodes above a list of leaves sorted by key.
-pub(super) struct Nodes<'a> {
+pub(super) struct NodeBuilder<'a> {
     leaves: &'a [UpdatedLeaf<'a>],
     /// Nodes cached in the previous version of the page.
     known: &'a [Shortcut<'a>],
     /// Depth of the page's root, in bits.
-    top: usize,
+    root_depth: usize,
     /// Nodes to cache in the new version of the page, each with the index of its first leaf.
     pub(super) shortcuts: Vec<(u8, Shortcut<'a>)>,
 }
 
 /// Returns the length of the common prefix of two keys, in bits.
-fn common(a: &Key, b: &Key) -> usize {
+fn common_prefix_bits(a: &Key, b: &Key) -> usize {
     let same = a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let next = a
         .get(same)
@@ -44,7 +44,7 @@ fn common(a: &Key, b: &Key) -> usize {
     same.saturating_mul(8).saturating_add(next)
 }
 
-impl<'a> Nodes<'a> {
+impl<'a> NodeBuilder<'a> {
     pub(super) fn new(
         leaves: &'a [UpdatedLeaf<'a>],
         known: &'a [Shortcut<'a>],
@@ -53,19 +53,19 @@ impl<'a> Nodes<'a> {
         Self {
             leaves,
             known,
-            top,
+            root_depth: top,
             shortcuts: Vec::with_capacity(known.len()),
         }
     }
 
     /// Returns the root over all leaves.
     pub(super) fn root(&mut self) -> Node {
-        self.above(self.top, 0..self.leaves.len())
+        self.subtree_root(self.root_depth, 0..self.leaves.len())
     }
 
     /// Returns the node at `depth` above the leaves in `range`, reusing a cached node if those
     /// leaves are unchanged.
-    fn above(&mut self, depth: usize, range: Range<usize>) -> Node {
+    fn subtree_root(&mut self, depth: usize, range: Range<usize>) -> Node {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
         let (first, last) = match leaves {
             [] => return TERMINATOR,
@@ -83,19 +83,21 @@ impl<'a> Nodes<'a> {
             [first, .., last] => (first.leaf.0, last.leaf.0),
         };
 
-        let end = common(first, last);
-        if end.saturating_sub(depth) < LONG && depth != self.top.saturating_add(QUARTER) {
-            return self.join((depth, end), range);
+        let end = common_prefix_bits(first, last);
+        if end.saturating_sub(depth) < LONG_PREFIX_BITS
+            && depth != self.root_depth.saturating_add(QUARTER_DEPTH)
+        {
+            return self.join(depth, end, range);
         }
 
         let is_known =
             |s: &&Shortcut<'_>| (s.leaves, s.depth) == (leaves.len(), depth) && s.first == first;
         let node = match self.known.iter().find(is_known) {
             Some(known) if leaves.iter().all(|leaf| !leaf.is_new) => {
-                self.keep_below(depth, range.clone());
+                self.carry_over_shortcuts(depth, range.clone());
                 known.node
             }
-            _ => self.join((depth, end), range.clone()),
+            _ => self.join(depth, end, range.clone()),
         };
 
         self.shortcuts.push((
@@ -111,7 +113,7 @@ impl<'a> Nodes<'a> {
     }
 
     /// Carries over the cached nodes inside an unchanged subtree.
-    fn keep_below(&mut self, depth: usize, range: Range<usize>) {
+    fn carry_over_shortcuts(&mut self, depth: usize, range: Range<usize>) {
         for known in self.known.iter().filter(|known| known.depth > depth) {
             let is_first = |at: &usize| {
                 self.leaves
@@ -124,7 +126,7 @@ impl<'a> Nodes<'a> {
     }
 
     /// Returns the node at `depth` above leaves whose keys share their first `end` bits.
-    fn join(&mut self, (depth, end): (usize, usize), range: Range<usize>) -> Node {
+    fn join(&mut self, depth: usize, end: usize, range: Range<usize>) -> Node {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
         let Some(UpdatedLeaf {
             leaf: (first, _), ..
@@ -136,8 +138,8 @@ impl<'a> Nodes<'a> {
         let zeros = leaves.partition_point(|leaf| !bit(leaf.leaf.0, end));
         let middle = range.start.saturating_add(zeros);
         let next = end.saturating_add(1);
-        let left = self.above(next, range.start..middle);
-        let right = self.above(next, middle..range.end);
+        let left = self.subtree_root(next, range.start..middle);
+        let right = self.subtree_root(next, middle..range.end);
         let node = Hasher::hash_internal(&InternalData { left, right });
 
         (depth..end).rev().fold(node, |node, at| {

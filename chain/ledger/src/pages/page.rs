@@ -26,7 +26,7 @@ pub(super) struct ChildSummary {
 }
 
 impl ChildSummary {
-    pub(super) const NOTHING: Self = Self {
+    pub(super) const EMPTY: Self = Self {
         node: TERMINATOR,
         leaves: 0,
     };
@@ -59,15 +59,15 @@ pub(super) enum Page<'a> {
 }
 
 /// A cursor over the unread bytes of a page.
-struct Reader<'a>(&'a [u8]);
+struct PageReader<'a>(&'a [u8]);
 
-fn short() -> Malformed {
+fn truncated() -> Malformed {
     Malformed("a state page is truncated".into())
 }
 
-impl<'a> Reader<'a> {
+impl<'a> PageReader<'a> {
     fn array<const N: usize>(&mut self) -> Result<&'a [u8; N], Malformed> {
-        let (array, rest) = self.0.split_first_chunk().ok_or_else(short)?;
+        let (array, rest) = self.0.split_first_chunk().ok_or_else(truncated)?;
         self.0 = rest;
         Ok(array)
     }
@@ -77,22 +77,22 @@ impl<'a> Reader<'a> {
     }
 
     fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
-        let length = usize::try_from(self.number()?).map_err(|_| short())?;
-        let (bytes, rest) = self.0.split_at_checked(length).ok_or_else(short)?;
+        let length = usize::try_from(self.number()?).map_err(|_| truncated())?;
+        let (bytes, rest) = self.0.split_at_checked(length).ok_or_else(truncated)?;
         self.0 = rest;
         Ok(bytes)
     }
 
     /// Reads a count, then that many items.
-    fn each<T>(
+    fn list<T>(
         &mut self,
-        one: impl Fn(&mut Self) -> Result<T, Malformed>,
+        read_item: impl Fn(&mut Self) -> Result<T, Malformed>,
     ) -> Result<Vec<T>, Malformed> {
         let count = self.number()?;
         // Each item has at least 32 bytes, which bounds the allocation if the count is corrupt.
         let mut all = Vec::with_capacity((count as usize).min(self.0.len() / 32));
         for _ in 0..count {
-            all.push(one(self)?);
+            all.push(read_item(self)?);
         }
         Ok(all)
     }
@@ -114,18 +114,18 @@ impl<'a> Reader<'a> {
 impl<'a> Page<'a> {
     /// Parses a page. Rejects trailing bytes.
     pub(super) fn read(bytes: &'a [u8]) -> Result<Self, Malformed> {
-        let mut reader = Reader(bytes);
+        let mut reader = PageReader(bytes);
         let page = match u32::from_le_bytes(*reader.array()?) {
             kind @ (LEAVES | SHORTCUTS) => {
-                let leaves = reader.each(|r| Ok((r.array()?, r.bytes()?)))?;
+                let leaves = reader.list(|r| Ok((r.array()?, r.bytes()?)))?;
                 let shortcuts = match kind {
-                    SHORTCUTS => reader.each(|r| r.shortcut(&leaves))?,
+                    SHORTCUTS => reader.list(|r| r.shortcut(&leaves))?,
                     _ => Vec::new(),
                 };
                 Self::Leaves(leaves, shortcuts)
             }
             INNER => {
-                let mut below = [ChildSummary::NOTHING; FANOUT];
+                let mut below = [ChildSummary::EMPTY; FANOUT];
                 for below in &mut below {
                     *below = ChildSummary {
                         node: *reader.array()?,
@@ -157,12 +157,12 @@ pub(super) fn write_leaves<'a>(
     let values = leaves
         .clone()
         .fold(0usize, |sum, (_, value)| sum.saturating_add(value.len()));
-    let around = leaves
+    let overhead = leaves
         .len()
         .saturating_add(shortcuts.len())
         .saturating_mul(40)
         .saturating_add(20);
-    let mut page = Vec::with_capacity(values.saturating_add(around));
+    let mut page = Vec::with_capacity(values.saturating_add(overhead));
 
     page.extend(
         if shortcuts.is_empty() {
@@ -195,10 +195,10 @@ pub fn is_inner(page: &[u8]) -> bool {
 }
 
 /// Encodes an inner page.
-pub(super) fn write_inner(below: &[ChildSummary; FANOUT]) -> Vec<u8> {
+pub(super) fn write_inner(children: &[ChildSummary; FANOUT]) -> Vec<u8> {
     let mut page = Vec::with_capacity(644);
     page.extend(INNER.to_le_bytes());
-    for ChildSummary { node, leaves } in below {
+    for ChildSummary { node, leaves } in children {
         page.extend_from_slice(node);
         page.extend(leaves.to_le_bytes());
     }

@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 use nomt_core::trie::Node;
 
 use super::page::Page;
-use super::{NIBBLE_BITS, PageId, Pages, damaged, join, owned, present};
+use super::{NIBBLE_BITS, PageId, Pages, corrupt_page, join_children, require_page, to_owned_leaf};
 use crate::account::Holding;
 use crate::codec::decode;
 use crate::ids::{AccountId, AssetId};
@@ -22,11 +22,13 @@ impl State for PagedState<'_> {
         let mut id = PageId::ROOT;
         let mut count = 0;
         loop {
-            match Page::read(&self.page(&id, count)?).map_err(damaged)? {
+            match Page::read(&self.page(&id, count)?).map_err(corrupt_page)? {
                 Page::Inner(below) => {
-                    let half = id.half(key);
-                    count = below.get(usize::from(half)).map_or(0, |below| below.leaves);
-                    id = id.child(half);
+                    let nibble = id.next_nibble(key);
+                    count = below
+                        .get(usize::from(nibble))
+                        .map_or(0, |below| below.leaves);
+                    id = id.child(nibble);
                 }
                 Page::Leaves(leaves, _) => {
                     return Ok(leaves
@@ -49,7 +51,7 @@ impl State for PagedState<'_> {
 
 impl PagedState<'_> {
     fn page(&self, id: &PageId, leaves: u64) -> Result<Vec<u8>, StateError> {
-        present(self.0.page(id)?, leaves)
+        require_page(self.0.page(id)?, leaves)
     }
 
     /// Proves all entries of an account, or that it has none.
@@ -61,8 +63,8 @@ impl PagedState<'_> {
         let (first, _) = keys::range_of(account);
         let own = self.with_prefix(&first, ACCOUNT_BITS)?.len() as u64;
         // Descend while the subtree still contains other accounts' keys.
-        let (beside, leaves) = self.descend(&first, ACCOUNT_BITS, |count| count > own.max(1))?;
-        Ok(AccountProof::new(beside, leaves))
+        let (siblings, leaves) = self.descend(&first, ACCOUNT_BITS, |count| count > own.max(1))?;
+        Ok(AccountProof::new(siblings, leaves))
     }
 
     /// Proves a page of at most `max` entries of an account, starting at key `from` or at its first key.
@@ -80,9 +82,9 @@ impl PagedState<'_> {
     ) -> Result<AccountProof, StateError> {
         let (first, last) = keys::range_of(account);
         let size = self.range(first..=last, max)?.len().max(1) as u64;
-        let (beside, leaves) =
+        let (siblings, leaves) =
             self.descend(from.unwrap_or(&first), KEY_BITS, |count| count > size)?;
-        Ok(AccountProof::new(beside, leaves))
+        Ok(AccountProof::new(siblings, leaves))
     }
 
     /// Proves the value at a key, or that the key is absent.
@@ -91,8 +93,8 @@ impl PagedState<'_> {
     ///
     /// Returns [`StateError`] if a page is unreadable, missing or corrupt.
     pub fn prove_key(&self, key: &Key) -> Result<KeyProof, StateError> {
-        let (beside, leaves) = self.descend(key, KEY_BITS, |count| count > 1)?;
-        Ok(KeyProof::new(beside, leaves.into_iter().next()))
+        let (siblings, leaves) = self.descend(key, KEY_BITS, |count| count > 1)?;
+        Ok(KeyProof::new(siblings, leaves.into_iter().next()))
     }
 
     /// Descends towards a key for at most `bits` bits, while `goes_on` accepts the subtree's leaf count.
@@ -109,27 +111,27 @@ impl PagedState<'_> {
     ) -> Result<(Vec<Node>, Vec<(Key, Vec<u8>)>), StateError> {
         let mut id = PageId::ROOT;
         let mut count = 0;
-        let mut beside = Vec::new();
+        let mut siblings = Vec::new();
         loop {
-            let below = match Page::read(&self.page(&id, count)?).map_err(damaged)? {
+            let children = match Page::read(&self.page(&id, count)?).map_err(corrupt_page)? {
                 Page::Inner(below) => below,
                 Page::Leaves(leaves, _) => {
-                    let leaves: Vec<_> = leaves.into_iter().map(owned).collect();
-                    let (more, left) = descend(&leaves, towards, id.bits()..bits, |l| {
+                    let leaves: Vec<_> = leaves.into_iter().map(to_owned_leaf).collect();
+                    let (more, left) = descend(&leaves, towards, id.depth_bits()..bits, |l| {
                         goes_on(l.len() as u64)
                     });
-                    beside.extend(more);
-                    return Ok((beside, left.to_vec()));
+                    siblings.extend(more);
+                    return Ok((siblings, left.to_vec()));
                 }
             };
 
-            let mut own = below.as_slice();
+            let mut own = children.as_slice();
             for at in nibble_bits(&id) {
                 count = own
                     .iter()
                     .fold(0u64, |sum, below| sum.saturating_add(below.leaves));
                 if at >= bits || !goes_on(count) {
-                    return Ok((beside, self.with_prefix(towards, at)?));
+                    return Ok((siblings, self.with_prefix(towards, at)?));
                 }
 
                 let (zeros, ones) = own.split_at(own.len() / 2);
@@ -138,12 +140,12 @@ impl PagedState<'_> {
                 } else {
                     (zeros, ones)
                 };
-                beside.push(join(other));
+                siblings.push(join_children(other));
                 own = next;
             }
 
             count = own.first().map_or(0, |below| below.leaves);
-            id = id.child(id.half(towards));
+            id = id.child(id.next_nibble(towards));
         }
     }
 
@@ -165,18 +167,18 @@ impl PagedState<'_> {
         // Read one extra entry, since the range includes `after` itself.
         let found = self.range(after..=keys::range_of(account).1, most.saturating_add(1))?;
 
-        let behind = found
+        let following = found
             .into_iter()
             .filter(|(key, _)| *key != after)
             .take(most);
-        behind
+        following
             .map(|(_, value)| decode(&value).map_err(|e| StateError(e.to_string())))
             .collect()
     }
 
     /// Returns the leaves whose keys share their first `bits` bits with `towards`.
     fn with_prefix(&self, towards: &Key, bits: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
-        self.range(span(towards, bits), usize::MAX)
+        self.range(prefix_range(towards, bits), usize::MAX)
     }
 
     /// Returns the first `most` leaves in a key range.
@@ -186,18 +188,20 @@ impl PagedState<'_> {
         most: usize,
     ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         let mut all = Vec::new();
-        self.gather((PageId::ROOT, 0), (&range, most), &mut all)?;
+        self.collect_range(PageId::ROOT, 0, &range, most, &mut all)?;
         Ok(all)
     }
 
     /// Appends the subtree's leaves within `range` to `all`, until `all` has `most` entries.
-    fn gather(
+    fn collect_range(
         &self,
-        (id, leaves): (PageId, u64),
-        (range, most): (&RangeInclusive<Key>, usize),
+        id: PageId,
+        leaves: u64,
+        range: &RangeInclusive<Key>,
+        most: usize,
         all: &mut Vec<(Key, Vec<u8>)>,
     ) -> Result<(), StateError> {
-        match Page::read(&self.page(&id, leaves)?).map_err(damaged)? {
+        match Page::read(&self.page(&id, leaves)?).map_err(corrupt_page)? {
             Page::Leaves(leaves, _) => {
                 let room = most.saturating_sub(all.len());
                 all.extend(
@@ -205,21 +209,21 @@ impl PagedState<'_> {
                         .into_iter()
                         .filter(|(key, _)| range.contains(*key))
                         .take(room)
-                        .map(owned),
+                        .map(to_owned_leaf),
                 );
             }
             Page::Inner(below) => {
-                for (half, below) in (0..)
+                for (nibble, below) in (0..)
                     .zip(below.iter())
                     .filter(|(_, below)| below.leaves > 0)
                 {
-                    let child = id.child(half);
-                    let keys = span(&child.prefix, child.bits());
+                    let child = id.child(nibble);
+                    let keys = prefix_range(&child.prefix, child.depth_bits());
                     if all.len() < most
                         && keys.start() <= range.end()
                         && range.start() <= keys.end()
                     {
-                        self.gather((child, below.leaves), (range, most), all)?;
+                        self.collect_range(child, below.leaves, range, most, all)?;
                     }
                 }
             }
@@ -229,7 +233,7 @@ impl PagedState<'_> {
 }
 
 /// Returns the range of keys that share their first `bits` bits with `key`.
-fn span(key: &Key, bits: usize) -> RangeInclusive<Key> {
+fn prefix_range(key: &Key, bits: usize) -> RangeInclusive<Key> {
     let mut first = *key;
     let mut last = *key;
     for (at, (first, last)) in first.iter_mut().zip(&mut last).enumerate() {
@@ -244,5 +248,5 @@ fn span(key: &Key, bits: usize) -> RangeInclusive<Key> {
 
 /// Returns the bit positions of the nibble that follows a page's prefix.
 fn nibble_bits(id: &PageId) -> Range<usize> {
-    id.bits()..id.bits().saturating_add(NIBBLE_BITS)
+    id.depth_bits()..id.depth_bits().saturating_add(NIBBLE_BITS)
 }

@@ -21,12 +21,12 @@ fn key(seed: u16) -> Key {
 
 /// A paged state, and the plain map that it must agree with.
 #[derive(Default)]
-struct Both {
+struct MirroredState {
     pages: BTreeMap<PageId, Vec<u8>>,
     plain: BTreeMap<Key, Vec<u8>>,
 }
 
-impl Both {
+impl MirroredState {
     fn write(&mut self, writes: &Writes) {
         for (key, value) in writes.clone() {
             match value {
@@ -71,13 +71,13 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
     #[test]
-    fn pages_have_the_root_and_the_proofs_of_the_plain_state(
+    fn paged_root_and_proofs_match_plain_state(
         blocks in proptest::collection::vec(
             proptest::collection::btree_map(0u16..900, proptest::option::weighted(0.7, 0u8..9), 0..200),
             1..8,
         ),
     ) {
-        let mut both = Both::default();
+        let mut both = MirroredState::default();
         for block in &blocks {
             let value = |value: &Option<u8>| value.map(|value| vec![value; usize::from(value)]);
             both.write(&block.iter().map(|(seed, change)| (key(*seed), value(change))).collect());
@@ -93,8 +93,8 @@ proptest! {
 
 /// When a page collapses, it must take in its children as they are after the update, not before.
 #[test]
-fn a_page_that_shrinks_keeps_what_comes_in_the_same_update() {
-    let mut both = Both::default();
+fn collapsing_page_keeps_newly_added_keys() {
+    let mut both = MirroredState::default();
     let keys: Vec<Key> = (0..36u8)
         .map(|n| {
             [&[(n % 3) << 4, n][..], &[0; 30]]
@@ -114,7 +114,7 @@ fn a_page_that_shrinks_keeps_what_comes_in_the_same_update() {
 
 #[test]
 fn missing_page_is_an_error() {
-    let mut both = Both::default();
+    let mut both = MirroredState::default();
     both.write(&(0..300).map(|seed| (key(seed), Some(vec![1; 9]))).collect());
     let all: Vec<PageId> = both
         .pages
@@ -134,8 +134,8 @@ fn missing_page_is_an_error() {
 
 /// An update this large is split across threads.
 #[test]
-fn many_changes_at_once_lead_to_the_same_root() {
-    let mut both = Both::default();
+fn parallel_update_yields_same_root() {
+    let mut both = MirroredState::default();
     let key = |n: u32| -> Key { *blake3::hash(&n.to_le_bytes()).as_bytes() };
     both.write(&(0..5000).map(|n| (key(n), Some(vec![1; 9]))).collect());
     both.write(
@@ -151,8 +151,8 @@ fn many_changes_at_once_lead_to_the_same_root() {
 
 /// Anyone can send an account any number of assets, so its holdings are read in pages.
 #[test]
-fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
-    let mut both = Both::default();
+fn paginated_holdings_are_complete() {
+    let mut both = MirroredState::default();
     let ids: [AccountId; 3] = [6, 7, 8].map(|first| AccountId([first; 32]));
     let held =
         |id| (0..200).map(move |n| (keys::holding(id, AssetId(n)), Holding::new(AssetId(n))));
@@ -184,8 +184,8 @@ fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
 #[test]
 fn updated_page_caches_the_same_nodes_as_a_new_one() {
     let key = |n: u8| -> Key { std::array::from_fn(|at| if at < 16 { n / 2 * 16 } else { n }) };
-    let mut changed = Both::default();
-    let mut new = Both::default();
+    let mut changed = MirroredState::default();
+    let mut new = MirroredState::default();
     changed.write(&(0..32).map(|n| (key(n), Some(vec![1]))).collect());
     changed.write(&[(key(3), Some(vec![2])), (key(9), None)].into());
 
@@ -200,9 +200,9 @@ fn updated_page_caches_the_same_nodes_as_a_new_one() {
 }
 
 #[test]
-fn pages_of_an_account_prove_every_holding_exactly_once() {
+fn account_pages_prove_each_holding_once() {
     let ids = [1, 2, 3].map(|n| AccountId([n; 32]));
-    let mut both = Both::default();
+    let mut both = MirroredState::default();
     for (id, assets) in [(&ids[0], 1), (&ids[1], 700)] {
         let entry = |asset| {
             (

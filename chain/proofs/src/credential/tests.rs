@@ -46,7 +46,7 @@ fn showing(credential: &Credential, context: &str) -> Showing {
 }
 
 #[test]
-fn a_pseudonym_depends_on_the_holder_and_the_context_only() {
+fn pseudonym_depends_only_on_holder_and_context() {
     let [alice, bob] = [(); 2].map(|()| request().unwrap());
     let all = [
         (&alice, "1", "poll"),
@@ -86,10 +86,10 @@ fn forged_showings_are_rejected() {
     let identity = G1Affine::identity().to_compressed();
 
     let mut proofs = resized(&one.proof);
-    for (at, length) in (0..3).map(|n| (n * POINT, POINT)).chain(
-        (3 * POINT..one.proof.len())
-            .step_by(SCALAR)
-            .map(|at| (at, SCALAR)),
+    for (at, length) in (0..3).map(|n| (n * POINT_BYTES, POINT_BYTES)).chain(
+        (3 * POINT_BYTES..one.proof.len())
+            .step_by(SCALAR_BYTES)
+            .map(|at| (at, SCALAR_BYTES)),
     ) {
         for field in [&other.proof[at..at + length], &identity[..length]] {
             proofs.push([&one.proof[..at], field, &one.proof[at + length..]].concat());
@@ -151,7 +151,7 @@ fn forged_showings_are_rejected() {
 
 /// The test vectors of the IETF draft "BBS per Verifier Linkability", which the library's package includes.
 #[test]
-fn the_drafts_vectors_pass() {
+fn ietf_draft_vectors_pass() {
     let cargo = |arguments: &[&str]| {
         String::from_utf8(
             std::process::Command::new(env!("CARGO"))
@@ -185,7 +185,7 @@ fn the_drafts_vectors_pass() {
     let directory = std::path::Path::new(package["manifest_path"].as_str().unwrap())
         .with_file_name("fixture_data/fixture_data_nym/bls12-381-sha-256/nymProof");
 
-    let mut through_guards = 0;
+    let mut passed_point_checks = 0;
     for entry in directory.read_dir().unwrap() {
         let vector: Value =
             serde_json::from_slice(&std::fs::read(entry.unwrap().path()).unwrap()).unwrap();
@@ -231,8 +231,8 @@ fn the_drafts_vectors_pass() {
             vector["caseName"]
         );
 
-        through_guards +=
+        passed_point_checks +=
             usize::from(starts_with_points(&proof, 3) && starts_with_points(&pseudonym, 1));
     }
-    assert_eq!(through_guards, 11);
+    assert_eq!(passed_point_checks, 11);
 }

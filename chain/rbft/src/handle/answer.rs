@@ -7,7 +7,7 @@ use crate::ids::{Digest, Epoch, Nonce, Seat, Sequence, View};
 use crate::io::{Output, To};
 use crate::message::{MAX_PQC, Message, NewView, PqcEntry};
 use crate::signature::PublicKey;
-use crate::state::archive::Archive;
+use crate::state::archive::ArchivedHeights;
 use crate::state::batches::Batches;
 use crate::state::execution::Execution;
 use crate::state::log::Log;
@@ -20,7 +20,7 @@ pub(crate) struct AnswerHandler<'a> {
     pub(crate) log: &'a Log,
     pub(crate) batches: &'a Batches,
     pub(crate) execution: &'a Execution,
-    pub(crate) archive: &'a Archive,
+    pub(crate) archive: &'a ArchivedHeights,
     pub(crate) to: PublicKey,
 }
 
@@ -30,10 +30,10 @@ impl AnswerHandler<'_> {
     }
 
     /// Handles `FetchBatches`: sends those of the requested batches that are on disk.
-    pub(crate) fn batches(&mut self, digests: Vec<Digest>) {
+    pub(crate) fn on_fetch_batches(&mut self, digests: Vec<Digest>) {
         let wanted: BTreeSet<Digest> = digests
             .into_iter()
-            .filter(|d| self.batches.has(d))
+            .filter(|d| self.batches.is_stored(d))
             .collect();
 
         for digest in wanted {
@@ -46,20 +46,20 @@ impl AnswerHandler<'_> {
 
     /// Handles `Negotiate`: responds with the epoch, and with the latest `NewView` if the requester is in the
     /// same epoch and has not seen it.
-    pub(crate) fn view(&mut self, nonce: Nonce, epoch: Epoch, view: View) {
-        let own = self.member.epoch();
-        let wanted = |n: &NewView| epoch == own && n.view >= view;
+    pub(crate) fn on_negotiate(&mut self, nonce: Nonce, epoch: Epoch, view: View) {
+        let own_epoch = self.member.epoch();
+        let wanted = |n: &NewView| epoch == own_epoch && n.view >= view;
         let new_view = self.member.durable().new_view.clone().filter(wanted);
         self.answer(Message::Negotiated {
             nonce,
-            epoch: own,
+            epoch: own_epoch,
             new_view,
         });
     }
 
     /// Handles `RecoveryInit`: responds with the certificate of the stable checkpoint, and with the archived
     /// height.
-    pub(crate) fn place(&mut self, nonce: Nonce, epoch: Epoch) {
+    pub(crate) fn on_recovery_init(&mut self, nonce: Nonce, epoch: Epoch) {
         let durable = self.member.durable();
         let stable = if epoch < self.member.epoch() {
             // The requester cannot verify certificates from later epochs, so send the one that ended its
@@ -79,13 +79,15 @@ impl AnswerHandler<'_> {
     }
 
     /// Handles `FetchPqc`: sends the proposals, votes and certificates known for `first..=last`.
-    pub(crate) fn pqc(&mut self, first: Sequence, last: Sequence) {
+    pub(crate) fn on_fetch_pqc(&mut self, first: Sequence, last: Sequence) {
         let committed = &self.member.durable().committed;
         let known = committed.range(first..).map(|(s, _)| *s);
         let logged = self.log.iter().map(|(s, _)| s).filter(|s| *s >= first);
         let wanted: BTreeSet<Sequence> = known.chain(logged).collect();
         let wanted = wanted.into_iter().filter(|s| *s <= last).take(MAX_PQC);
-        let entries: Vec<PqcEntry> = wanted.filter_map(|sequence| self.entry(sequence)).collect();
+        let entries: Vec<PqcEntry> = wanted
+            .filter_map(|sequence| self.pqc_entry(sequence))
+            .collect();
 
         if !entries.is_empty() {
             self.answer(Message::Pqc(entries));
@@ -94,7 +96,7 @@ impl AnswerHandler<'_> {
 
     /// Returns the proposal at `sequence` with its commit certificate or, if it is not committed,
     /// with the primary's prepare vote and this replica's votes.
-    fn entry(&self, sequence: Sequence) -> Option<PqcEntry> {
+    fn pqc_entry(&self, sequence: Sequence) -> Option<PqcEntry> {
         if let Some(committed) = self.member.durable().committed.get(&sequence) {
             let proposal = committed.proposal.clone();
             let certificate = committed.certificate.clone();
@@ -108,7 +110,7 @@ impl AnswerHandler<'_> {
 
         let slot = self.log.get(sequence)?;
         let (digest, proposal) = slot.proposal.clone()?;
-        let of = |votes: &BTreeMap<Seat, SignedVote>, seat| {
+        let vote_of = |votes: &BTreeMap<Seat, SignedVote>, seat| {
             votes
                 .get(&seat)
                 .copied()
@@ -116,9 +118,9 @@ impl AnswerHandler<'_> {
         };
         let own = self.member.seat().into_iter();
         let votes = own
-            .flat_map(|seat| [of(&slot.prepares, seat), of(&slot.commits, seat)])
+            .flat_map(|seat| [vote_of(&slot.prepares, seat), vote_of(&slot.commits, seat)])
             .flatten();
-        let proposed = of(
+        let proposed = vote_of(
             &slot.prepares,
             self.member.durable().set.primary(self.member.view()),
         );

@@ -3,24 +3,24 @@
 use crate::durable::Record;
 use crate::ids::{Epoch, Sequence};
 use crate::signature::PublicKey;
-use crate::state::archive::Archive;
+use crate::state::archive::ArchivedHeights;
 use crate::state::member::Member;
 
 /// Records the archived heights of this replica and its peers.
 pub(crate) struct ArchiveHandler<'a> {
     pub(crate) member: &'a mut Member,
-    pub(crate) archive: &'a mut Archive,
+    pub(crate) archive: &'a mut ArchivedHeights,
 }
 
 impl ArchiveHandler<'_> {
     /// Raises and persists this replica's archived height. Returns false if the height did not increase.
-    pub(crate) fn rise(&mut self, sequence: Sequence) -> bool {
-        let rises = self.archive.rise(sequence);
-        if rises {
+    pub(crate) fn raise_own_height(&mut self, sequence: Sequence) -> bool {
+        let is_raised = self.archive.raise_own_height(sequence);
+        if is_raised {
             self.member.persist(Record::Archived(sequence));
             self.record_own_height();
         }
-        rises
+        is_raised
     }
 
     /// Counts this replica's own archived height, which survives restarts, towards the agreed height.

@@ -9,14 +9,14 @@ use crate::io::{Output, To};
 use crate::message::{MAX_DIGESTS, Message};
 use crate::proposal::{Batch, Proposal};
 use crate::signature::PublicKey;
-use crate::state::archive::Archive;
-use crate::state::batch_entry::Account;
-use crate::state::batches::{Batches, Offered};
+use crate::state::archive::ArchivedHeights;
+use crate::state::batch_entry::QuotaAccount;
+use crate::state::batches::{Batches, OfferOutcome};
 use crate::state::execution::Execution;
 use crate::state::log::Log;
 use crate::state::member::{Member, injected};
 use crate::state::timers::Timers;
-use crate::state::view::PresentView;
+use crate::state::view::CurrentView;
 
 /// Maximum number of batches forwarded in one round. A full round is followed by a pause of `resend_ms`.
 const MAX_FORWARDED_PER_ROUND: usize = 64;
@@ -35,41 +35,41 @@ pub(crate) enum Overdue {
 /// Handles all inputs and messages that concern batches.
 pub(crate) struct BatchHandler<'a> {
     pub(crate) member: &'a mut Member,
-    pub(crate) present: &'a PresentView,
+    pub(crate) present: &'a CurrentView,
     pub(crate) log: &'a mut Log,
     pub(crate) batches: &'a mut Batches,
     pub(crate) timers: &'a mut Timers,
     pub(crate) execution: &'a Execution,
-    pub(crate) archive: &'a Archive,
+    pub(crate) archive: &'a ArchivedHeights,
 }
 
 impl BatchHandler<'_> {
     /// Handles a batch received from a peer. Asks the engine to store the batch if it is within the
     /// sender's quota or a proposal needs it.
-    pub(crate) fn take(&mut self, from: PublicKey, digest: Digest, batch: Batch) {
+    pub(crate) fn on_batch(&mut self, from: PublicKey, digest: Digest, batch: Batch) {
         let account = if from == batch.origin {
-            Account::Made(from)
+            QuotaAccount::Made(from)
         } else {
-            Account::Forwarded(from)
+            QuotaAccount::Forwarded(from)
         };
         // Only validators of the current epoch have a quota.
-        let member = self.member.durable().set.seat_of(&from).is_some();
-        let room = if member {
+        let is_validator = self.member.durable().set.seat_of(&from).is_some();
+        let quota = if is_validator {
             self.member.config().batches_per_seat
         } else {
             0
         };
 
-        match self.batches.offer(digest, account, room) {
-            Offered::New => {}
-            Offered::Full if self.is_wanted(&digest) => self.batches.lend(digest),
-            Offered::Full | Offered::Known => return,
+        match self.batches.offer(digest, account, quota) {
+            OfferOutcome::New => {}
+            OfferOutcome::Full if self.is_wanted(&digest) => self.batches.accept_over_quota(digest),
+            OfferOutcome::Full | OfferOutcome::Known => return,
         }
 
         // Reset the fetch fan-out. A lagging replica always lacks some batches, and would otherwise end up
         // fetching each one from every peer that has it.
         if self.is_wanted(&digest) {
-            self.batches.reset_tries();
+            self.batches.reset_failed_fetch_rounds();
         }
         self.member.push(Output::StoreBatch(digest, batch));
     }
@@ -84,15 +84,15 @@ impl BatchHandler<'_> {
     /// Handles a batch of requests from this replica's own clients.
     pub(crate) fn submit(&mut self, batch: Batch) {
         let digest = batch.digest();
-        let account = Account::Made(self.member.key());
+        let account = QuotaAccount::Made(self.member.key());
         match self
             .batches
             .offer(digest, account, self.member.config().batches_per_seat)
         {
-            Offered::New => self.member.push(Output::StoreBatch(digest, batch)),
+            OfferOutcome::New => self.member.push(Output::StoreBatch(digest, batch)),
             // A known batch may already be committed. Its requests are ordered again only if they are
             // resubmitted later.
-            Offered::Full | Offered::Known => self.member.push(Output::Busy(digest)),
+            OfferOutcome::Full | OfferOutcome::Known => self.member.push(Output::Busy(digest)),
         }
     }
 
@@ -100,15 +100,15 @@ impl BatchHandler<'_> {
     /// replica created it. Drops it instead if it is already executed and no proposal lists it.
     ///
     /// Returns true if a pending `NewView` may have been waiting for the batch.
-    pub(crate) fn store(&mut self, digest: Digest, done: bool) -> bool {
+    pub(crate) fn on_stored(&mut self, digest: Digest, is_executed: bool) -> bool {
         let now = self.member.now();
         let deadline = now.plus(self.present.timeout(self.member.config()));
-        let Some(account) = self.batches.stored(&digest, now, deadline) else {
+        let Some(account) = self.batches.mark_stored(&digest, now, deadline) else {
             self.member.push(Output::DropBatch(digest));
             return false;
         };
 
-        if done && !self.is_listed(&digest) && !self.may_repropose(&digest) {
+        if is_executed && !self.is_listed(&digest) && !self.may_repropose(&digest) {
             // An executed batch counts against no quota, so any number of them could pile up until
             // the chain advances.
             self.batches.remove(&digest);
@@ -116,11 +116,11 @@ impl BatchHandler<'_> {
             return false;
         }
 
-        if done {
+        if is_executed {
             self.batches
                 .mark_executed(&digest, self.execution.executed());
         }
-        if account == Account::Made(self.member.key()) {
+        if account == QuotaAccount::Made(self.member.key()) {
             self.member.push(Output::SendBatch {
                 to: To::All,
                 digest,
@@ -147,10 +147,10 @@ impl BatchHandler<'_> {
     }
 
     /// Announces all stored, uncommitted batches again, in case the primary missed the first announcement.
-    pub(crate) fn repeat_stored(&mut self) {
+    pub(crate) fn resend_stored(&mut self) {
         let waiting: Vec<Digest> = self.batches.waiting().copied().collect();
-        for some in waiting.chunks(MAX_DIGESTS) {
-            self.member.send(To::All, Message::Stored(some.to_vec()));
+        for chunk in waiting.chunks(MAX_DIGESTS) {
+            self.member.send(To::All, Message::Stored(chunk.to_vec()));
         }
     }
 
@@ -173,10 +173,10 @@ impl BatchHandler<'_> {
                 .set(now.plus(self.member.config().resend_ms));
         }
 
-        let enough = self.member.quorum();
+        let quorum = self.member.quorum();
         let active = self.present.is_active();
         let is_blamed = |(digest, passed_over): &(Digest, bool)| {
-            *passed_over && active && self.batches.reports(digest) >= enough
+            *passed_over && active && self.batches.holder_count(digest) >= quorum
         };
         let (blamed, forwarded): (Vec<_>, Vec<_>) = overdue.into_iter().partition(is_blamed);
         let forwarded: Vec<Digest> = forwarded.into_iter().map(|(digest, _)| digest).collect();
@@ -195,13 +195,13 @@ impl BatchHandler<'_> {
 
     /// Sends a batch to every validator that has not reported having it.
     fn forward(&mut self, digest: Digest) {
-        let has: BTreeSet<Seat> = self
+        let holders: BTreeSet<Seat> = self
             .batches
             .reporters(&digest)
             .chain(self.member.seat())
             .collect();
         let set = &self.member.durable().set;
-        let lack = set.seats().filter(|seat| !has.contains(seat));
+        let lack = set.seats().filter(|seat| !holders.contains(seat));
         let keys: Vec<PublicKey> = lack.filter_map(|seat| set.key(seat).copied()).collect();
 
         for key in keys {
@@ -221,7 +221,7 @@ impl BatchHandler<'_> {
 
         let missing = self.missing();
         if missing.is_empty() {
-            return self.batches.reset_tries();
+            return self.batches.reset_failed_fetch_rounds();
         }
 
         self.timers
@@ -230,39 +230,39 @@ impl BatchHandler<'_> {
         let (tries, round) = self.batches.next_fetch_round();
 
         // Request all of them, so that an unavailable batch does not delay the others.
-        let mut asked: BTreeMap<Option<Seat>, Vec<Digest>> = BTreeMap::new();
+        let mut requests: BTreeMap<Option<Seat>, Vec<Digest>> = BTreeMap::new();
         for digest in missing {
-            let known: Vec<Seat> = self.batches.reporters(&digest).collect();
-            if known.is_empty() {
-                asked.entry(None).or_default().push(digest);
+            let holders: Vec<Seat> = self.batches.reporters(&digest).collect();
+            if holders.is_empty() {
+                requests.entry(None).or_default().push(digest);
             }
 
             // Ask one peer that reported the batch, and twice as many after each round without a response.
             let count = 1usize
                 .checked_shl(tries)
                 .unwrap_or(usize::MAX)
-                .min(known.len());
+                .min(holders.len());
             let from = usize::from(digest.0[0]).wrapping_add(round);
-            let first = from.checked_rem(known.len()).unwrap_or(0);
-            for seat in known.iter().cycle().skip(first).take(count) {
-                asked.entry(Some(*seat)).or_default().push(digest);
+            let first = from.checked_rem(holders.len()).unwrap_or(0);
+            for seat in holders.iter().cycle().skip(first).take(count) {
+                requests.entry(Some(*seat)).or_default().push(digest);
             }
         }
 
-        for (seat, digests) in asked {
+        for (seat, digests) in requests {
             let key = seat
                 .and_then(|seat| self.member.durable().set.key(seat))
                 .copied();
             let to = key.map_or(To::All, To::One);
-            for some in digests.chunks(MAX_DIGESTS) {
-                self.member.send(to, Message::FetchBatches(some.to_vec()));
+            for chunk in digests.chunks(MAX_DIGESTS) {
+                self.member.send(to, Message::FetchBatches(chunk.to_vec()));
             }
         }
     }
 
     /// Returns the batches that are needed but have not been received.
     fn missing(&self) -> BTreeSet<Digest> {
-        let next = self.execution.handed_out().next();
+        let next = self.execution.dispatched().next();
         let committed = self
             .member
             .durable()
@@ -283,12 +283,12 @@ impl BatchHandler<'_> {
     }
 
     /// Drops batches whose blocks are covered by the stable checkpoint, executed and archived.
-    pub(crate) fn forget(&mut self) {
+    pub(crate) fn prune(&mut self) {
         let early = injected!(self.member, EarlyBatchDrop);
         // A replica that cannot reach the archive relies on the agreed height.
         let archived = self.archive.own().max(self.archive.agreed());
         let up_to = if early {
-            self.execution.handed_out()
+            self.execution.dispatched()
         } else {
             self.member
                 .stable()
@@ -296,7 +296,7 @@ impl BatchHandler<'_> {
                 .min(archived)
         };
 
-        for digest in self.batches.over(up_to) {
+        for digest in self.batches.committed_up_to(up_to) {
             if early || !(self.is_listed(&digest) || self.may_repropose(&digest)) {
                 self.batches.remove(&digest);
                 self.member.push(Output::DropBatch(digest));
@@ -305,10 +305,10 @@ impl BatchHandler<'_> {
     }
 
     /// Drops batches that were accepted over quota for a proposal, once no proposal lists them.
-    pub(crate) fn give_back(&mut self) {
-        for digest in self.batches.lent() {
+    pub(crate) fn drop_over_quota(&mut self) {
+        for digest in self.batches.over_quota() {
             if !self.is_listed(&digest) {
-                self.batches.give_back(&digest);
+                self.batches.evict(&digest);
                 self.member.push(Output::DropBatch(digest));
             }
         }
@@ -316,8 +316,8 @@ impl BatchHandler<'_> {
 
     /// Truncates the current view's log up to and including `up_to`. Its uncommitted batches can then be
     /// proposed again.
-    pub(crate) fn forget_log(&mut self, up_to: Sequence) {
-        for digest in self.log.forget(up_to) {
+    pub(crate) fn truncate_log(&mut self, up_to: Sequence) {
+        for digest in self.log.prune(up_to) {
             self.batches.refresh_ready(&digest, self.log);
         }
     }
@@ -345,15 +345,15 @@ impl BatchHandler<'_> {
     /// On the new primary, returns the prepared proposals in the `ViewChange` messages for its view. The new
     /// view may have to propose them again.
     fn reproposal_candidates(&self) -> impl Iterator<Item = &Proposal> {
-        let begins = self.is_pending_primary();
+        let is_new_primary = self.is_pending_primary();
         let view = self.member.view();
         let low = self.member.stable();
-        let wishes = self
+        let view_changes = self
             .present
             .changes()
             .values()
-            .filter(move |c| begins && c.view == view);
-        let proposals = wishes.flat_map(|c| &c.prepared).map(|p| &p.proposal);
+            .filter(move |c| is_new_primary && c.view == view);
+        let proposals = view_changes.flat_map(|c| &c.prepared).map(|p| &p.proposal);
         proposals.filter(move |p| p.sequence > low)
     }
 

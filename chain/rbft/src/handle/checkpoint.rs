@@ -5,7 +5,7 @@ use crate::ids::{Digest, Sequence, View};
 use crate::io::To;
 use crate::message::Message;
 use crate::signature::PublicKey;
-use crate::state::archive::Archive;
+use crate::state::archive::ArchivedHeights;
 use crate::state::checkpoints::Checkpoints;
 use crate::state::member::{Member, injected};
 use crate::vote::{SignedVote, VoteKind};
@@ -14,14 +14,14 @@ use crate::vote::{SignedVote, VoteKind};
 pub(crate) struct CheckpointHandler<'a> {
     pub(crate) member: &'a mut Member,
     pub(crate) checkpoints: &'a mut Checkpoints,
-    pub(crate) archive: &'a mut Archive,
+    pub(crate) archive: &'a mut ArchivedHeights,
     pub(crate) may_vote: bool,
 }
 
 impl CheckpointHandler<'_> {
     /// Records the local state digest at a checkpoint boundary and votes for it. Returns the certificate if
     /// there is a quorum.
-    pub(crate) fn reach(&mut self, sequence: Sequence, state: Digest) -> Option<Certificate> {
+    pub(crate) fn on_reached(&mut self, sequence: Sequence, state: Digest) -> Option<Certificate> {
         self.checkpoints.put_state(sequence, state);
         self.vote(sequence, state);
         self.certificate(sequence)
@@ -53,7 +53,7 @@ impl CheckpointHandler<'_> {
     /// Resends this replica's newest checkpoint vote, with the current archived height. Casts the
     /// vote first if the replica was not allowed to vote when it reached the checkpoint. Returns
     /// the certificate if this vote completes it.
-    pub(crate) fn repeat(&mut self) -> Option<Certificate> {
+    pub(crate) fn resend(&mut self) -> Option<Certificate> {
         if !self.may_vote {
             return None;
         }
@@ -90,16 +90,18 @@ impl CheckpointHandler<'_> {
 
     /// Handles a checkpoint vote, ignoring those of past epochs. Returns the certificate if there is a
     /// quorum.
-    pub(crate) fn take(
+    pub(crate) fn on_checkpoint(
         &mut self,
         from: &PublicKey,
         vote: SignedVote,
         persisted: Sequence,
     ) -> Option<Certificate> {
         let SignedVote {
-            vote: said, seat, ..
+            vote: content,
+            seat,
+            ..
         } = vote;
-        if said.epoch < self.member.epoch() {
+        if content.epoch < self.member.epoch() {
             return None;
         }
 
@@ -109,14 +111,14 @@ impl CheckpointHandler<'_> {
                 .record_height(seat, persisted, &self.member.durable().set);
         }
 
-        if said.sequence <= self.member.stable() {
+        if content.sequence <= self.member.stable() {
             return None;
         }
 
         let high = (!injected!(self.member, UnboundedLog)).then(|| self.member.high_water_mark());
         let first = self.checkpoints.add(vote, high)?;
         self.member.check_equivocation(first, vote);
-        self.certificate(said.sequence)
+        self.certificate(content.sequence)
     }
 
     fn certificate(&self, sequence: Sequence) -> Option<Certificate> {

@@ -12,13 +12,13 @@ use crate::state::batches::Batches;
 use crate::state::log::Log;
 use crate::state::member::Member;
 use crate::state::proposer::Proposer;
-use crate::state::view::PresentView;
+use crate::state::view::CurrentView;
 use crate::vote::{SignedVote, VoteKind};
 
 /// Sends pre-prepares on the primary, and accepts them on backups.
 pub(crate) struct ProposeHandler<'a> {
     pub(crate) member: &'a mut Member,
-    pub(crate) present: &'a PresentView,
+    pub(crate) present: &'a CurrentView,
     pub(crate) proposer: &'a mut Proposer,
     pub(crate) log: &'a mut Log,
     pub(crate) batches: &'a mut Batches,
@@ -32,7 +32,7 @@ pub(crate) struct ProposeHandler<'a> {
 
 impl ProposeHandler<'_> {
     /// Whether this replica is the primary of an active view and may vote.
-    fn is_due(&self) -> bool {
+    fn may_propose(&self) -> bool {
         self.context.active && self.member.is_primary() && self.context.may_vote
     }
 
@@ -46,7 +46,7 @@ impl ProposeHandler<'_> {
         // Measure the pipeline by commits, not execution. Otherwise a pause in execution would delay batches,
         // and the backups would blame the primary.
         let done = self.handed_out.max(self.context.floor);
-        while self.is_due() && self.proposer.next() <= self.context.high {
+        while self.may_propose() && self.proposer.next() <= self.context.high {
             let sequence = self.proposer.next();
             // A proposal made for this sequence and view before a restart must be resent unchanged.
             if let Some((proposal, vote)) = self.member.voted_before(sequence).cloned() {
@@ -60,7 +60,7 @@ impl ProposeHandler<'_> {
                 pipeline,
                 ..
             } = *self.member.config();
-            if sequence > done.plus(pipeline) && self.batches.ready() < max_batches {
+            if sequence > done.plus(pipeline) && self.batches.ready_count() < max_batches {
                 return;
             }
 
@@ -103,25 +103,25 @@ impl ProposeHandler<'_> {
     }
 
     fn announce(&mut self, proposal: Proposal, vote: SignedVote) {
-        self.put(vote.vote.digest, proposal.clone());
-        self.add(vote);
+        self.add_proposal(vote.vote.digest, proposal.clone());
+        self.add_vote(vote);
         self.member
             .send(To::All, Message::PrePrepare { proposal, vote });
     }
 
     /// Resends the pre-prepare of the oldest uncommitted proposal. A backup that missed it then fetches the
     /// rest.
-    pub(crate) fn repeat(&mut self) {
-        if !self.is_due() {
+    pub(crate) fn resend(&mut self) {
+        if !self.may_propose() {
             return;
         }
 
-        let open = self
+        let uncommitted = self
             .log
             .slots()
             .find(|s| !s.committed)
             .and_then(|s| s.proposal.as_ref());
-        let own = open
+        let own = uncommitted
             .and_then(|(_, proposal)| self.member.voted_before(proposal.sequence))
             .cloned();
         if let Some((proposal, vote)) = own {
@@ -131,7 +131,7 @@ impl ProposeHandler<'_> {
     }
 
     /// Adds a proposal to the log, so that its batches are not proposed again.
-    pub(crate) fn put(&mut self, digest: Digest, proposal: Proposal) {
+    pub(crate) fn add_proposal(&mut self, digest: Digest, proposal: Proposal) {
         let mut batches = proposal.batches.clone();
         let before = self.log.put(digest, proposal);
         batches.extend(before.into_iter().flat_map(|before| before.batches));
@@ -141,7 +141,7 @@ impl ProposeHandler<'_> {
     }
 
     /// Handles a pre-prepare from the primary.
-    pub(crate) fn take(&mut self, proposal: Proposal, vote: SignedVote) {
+    pub(crate) fn on_pre_prepare(&mut self, proposal: Proposal, vote: SignedVote) {
         if !self.present.accepts_vote(&vote, self.member) {
             return;
         }
@@ -150,12 +150,12 @@ impl ProposeHandler<'_> {
         // Keep an existing proposal, such as one set by the `NewView`. A different one counts only as a
         // conflicting vote.
         if fresh && proposal.time_ms <= self.member.now().plus(self.member.config().drift_ms).0 {
-            self.put(vote.vote.digest, proposal);
+            self.add_proposal(vote.vote.digest, proposal);
         }
-        self.add(vote);
+        self.add_vote(vote);
     }
 
-    fn add(&mut self, vote: SignedVote) {
+    fn add_vote(&mut self, vote: SignedVote) {
         let first = self.log.add(vote);
         self.member.check_equivocation(first, vote);
     }

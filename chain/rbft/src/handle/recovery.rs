@@ -14,7 +14,7 @@ use crate::signature::PublicKey;
 use crate::state::checkpoints::Checkpoints;
 use crate::state::execution::Execution;
 use crate::state::member::{Member, injected};
-use crate::state::recovery::{Recovery, Step};
+use crate::state::recovery::{Recovery, RecoveryStep};
 use crate::state::timers::Timers;
 
 /// Sends recovery requests and processes the responses.
@@ -33,7 +33,7 @@ impl RecoveryHandler<'_> {
     pub(crate) fn negotiate(&mut self) {
         let nonce = self.recovery.nonce();
         let own = BTreeMap::from([(self.member.key(), self.member.durable().new_view.clone())]);
-        self.recovery.turn_to(Step::Negotiating {
+        self.recovery.set_step(RecoveryStep::Negotiating {
             nonce,
             answers: own,
         });
@@ -53,7 +53,7 @@ impl RecoveryHandler<'_> {
     /// Starts step 2 of recovery: asks the peers for their stable checkpoints. `first` is true at startup,
     /// and false when a running replica suspects that it is lagging.
     pub(crate) fn locate(&mut self, first: bool) {
-        self.timers.look.set(
+        self.timers.checkpoint_query.set(
             self.member
                 .now()
                 .plus(2 * self.member.config().request_timeout_ms),
@@ -61,7 +61,7 @@ impl RecoveryHandler<'_> {
 
         let nonce = self.recovery.nonce();
         let own = BTreeMap::from([(self.member.key(), self.member.durable().stable.clone())]);
-        self.recovery.turn_to(Step::Locating {
+        self.recovery.set_step(RecoveryStep::Locating {
             first,
             nonce,
             answers: own,
@@ -85,11 +85,13 @@ impl RecoveryHandler<'_> {
     }
 
     /// Resends the current step's request, since it or its responses may have been lost.
-    pub(crate) fn repeat(&mut self) {
+    pub(crate) fn resend(&mut self) {
         match self.recovery.step() {
-            Some(Step::Negotiating { nonce, .. }) => self.send_negotiate(*nonce),
-            Some(Step::Locating { first, nonce, .. }) => self.send_recovery_init(*first, *nonce),
-            Some(Step::Updating { .. }) | None => {}
+            Some(RecoveryStep::Negotiating { nonce, .. }) => self.send_negotiate(*nonce),
+            Some(RecoveryStep::Locating { first, nonce, .. }) => {
+                self.send_recovery_init(*first, *nonce)
+            }
+            Some(RecoveryStep::Updating { .. }) | None => {}
         }
     }
 
@@ -106,28 +108,28 @@ impl RecoveryHandler<'_> {
 
     /// Handles a `Negotiated` response. Returns the `NewView` to enter, if any: at startup the latest among a
     /// quorum of responses, and later the one in this response.
-    pub(crate) fn negotiated(
+    pub(crate) fn on_negotiated(
         &mut self,
         from: PublicKey,
         nonce: Nonce,
         epoch: Epoch,
         new_view: Option<NewView>,
     ) -> Option<NewView> {
-        let own = self.member.epoch();
+        let own_epoch = self.member.epoch();
         let quorum = self.member.quorum();
         let unchecked = injected!(self.member, NonceNotChecked);
 
         // A `NewView` carries its own proof, so one response is enough. A replica that missed it would still
         // follow the chain, but could not vote.
-        if let (Some(Step::Locating { nonce: asked, .. }), Some(_)) =
+        if let (Some(RecoveryStep::Locating { nonce: asked, .. }), Some(_)) =
             (self.recovery.step(), &new_view)
             && *asked == nonce
-            && epoch == own
+            && epoch == own_epoch
         {
             return new_view;
         }
 
-        let Some(Step::Negotiating {
+        let Some(RecoveryStep::Negotiating {
             nonce: asked,
             answers,
         }) = self.recovery.step_mut()
@@ -138,7 +140,7 @@ impl RecoveryHandler<'_> {
             return None;
         }
 
-        answers.insert(from, new_view.filter(|_| epoch == own));
+        answers.insert(from, new_view.filter(|_| epoch == own_epoch));
         if answers.len() < quorum {
             return None;
         }
@@ -150,29 +152,29 @@ impl RecoveryHandler<'_> {
 
     /// Handles a `Recovery` response. Once a quorum has responded, returns their highest checkpoint if it is
     /// above the local stable checkpoint.
-    pub(crate) fn located(
+    pub(crate) fn on_recovery(
         &mut self,
         from: PublicKey,
         nonce: Nonce,
         stable: Option<Certificate>,
-    ) -> Located {
+    ) -> LocateOutcome {
         let quorum = self.member.quorum();
         let unchecked = injected!(self.member, NonceNotChecked);
-        let Some(Step::Locating {
+        let Some(RecoveryStep::Locating {
             nonce: asked,
             answers,
             ..
         }) = self.recovery.step_mut()
         else {
-            return Located::Asks;
+            return LocateOutcome::Asks;
         };
         if (*asked != nonce && !unchecked) || self.member.durable().set.seat_of(&from).is_none() {
-            return Located::Asks;
+            return LocateOutcome::Asks;
         }
 
         answers.insert(from, stable);
         if answers.len() < quorum {
-            return Located::Asks;
+            return LocateOutcome::Asks;
         }
 
         let epoch = self.member.epoch();
@@ -180,11 +182,11 @@ impl RecoveryHandler<'_> {
         let highest = own.max_by_key(|c| c.vote.sequence).cloned();
         self.recovery.end();
         let ahead = highest.filter(|c| c.vote.sequence > self.member.stable());
-        ahead.map_or(Located::UpToDate, Located::Behind)
+        ahead.map_or(LocateOutcome::UpToDate, LocateOutcome::Behind)
     }
 
     /// Starts step 3 of recovery: requests a state transfer to the certified checkpoint.
-    pub(crate) fn update(&mut self) {
+    pub(crate) fn start_state_transfer(&mut self) {
         // A diverged replica keeps its state for investigation. A replica that is starting up must first
         // collect a quorum of responses, because leaving that step allows it to vote.
         let may_fetch = !self.checkpoints.has_diverged() && !self.recovery.is_starting_up();
@@ -194,17 +196,17 @@ impl RecoveryHandler<'_> {
 
         let sequence = certificate.vote.sequence;
         let under_way = self.recovery.awaits(sequence);
-        let of_this = certificate.vote.epoch == self.member.epoch();
-        if of_this && sequence > self.execution.executed() && !under_way {
-            self.recovery.turn_to(Step::Updating { sequence });
+        let is_current_epoch = certificate.vote.epoch == self.member.epoch();
+        if is_current_epoch && sequence > self.execution.executed() && !under_way {
+            self.recovery.set_step(RecoveryStep::Updating { sequence });
             self.member.push(Output::SyncState(certificate));
         }
     }
 
     /// Runs the last step of recovery: requests proposals and votes from the next block up to the high water
     /// mark.
-    pub(crate) fn fetch(&mut self) {
-        let from = self.execution.handed_out().next();
+    pub(crate) fn fetch_pqc(&mut self) {
+        let from = self.execution.dispatched().next();
         let to = self.member.high_water_mark();
         if from <= to {
             self.member.send(To::All, Message::FetchPqc { from, to });
@@ -213,7 +215,7 @@ impl RecoveryHandler<'_> {
 }
 
 /// This replica's position relative to its peers' checkpoints.
-pub(crate) enum Located {
+pub(crate) enum LocateOutcome {
     /// Fewer than a quorum have responded so far.
     Asks,
     /// No peer reported a later stable checkpoint.

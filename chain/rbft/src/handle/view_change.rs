@@ -6,22 +6,22 @@ use crate::io::To;
 use crate::message::{Message, NewView, Prepared, ViewChange};
 use crate::outcome::NewViewPlan;
 use crate::signature::PublicKey;
-use crate::state::archive::Archive;
+use crate::state::archive::ArchivedHeights;
 use crate::state::batches::Batches;
 use crate::state::member::{Member, injected};
-use crate::state::view::{Phase, PresentView};
+use crate::state::view::{CurrentView, Phase};
 
 /// Sends this replica's `ViewChange` and tallies those of all validators.
 pub(crate) struct ViewHandler<'a> {
     pub(crate) member: &'a mut Member,
-    pub(crate) present: &'a mut PresentView,
+    pub(crate) present: &'a mut CurrentView,
     pub(crate) batches: &'a Batches,
-    pub(crate) archive: &'a Archive,
+    pub(crate) archive: &'a ArchivedHeights,
     pub(crate) may_vote: bool,
 }
 
 /// Result of tallying `ViewChange` messages.
-pub(crate) enum Counted {
+pub(crate) enum ViewChangeTally {
     /// This replica has nothing to do yet.
     Waits,
     /// This replica is the new primary, but has no quorum of `ViewChange` messages whose batches are all
@@ -34,18 +34,19 @@ pub(crate) enum Counted {
 impl ViewHandler<'_> {
     /// Moves to a later view and persists that, so that the replica never returns to an earlier view, even
     /// after a restart. Returns false if `view` is not later or the replica may not vote.
-    pub(crate) fn turn_to(&mut self, view: View) -> bool {
+    pub(crate) fn advance_view(&mut self, view: View) -> bool {
         if view <= self.member.view() || !self.may_vote {
             return false;
         }
 
         let epoch = self.member.epoch();
         if injected!(self.member, ViewGoesBack) {
-            self.member.remember(&Record::View { epoch, view });
+            self.member
+                .apply_without_persisting(&Record::View { epoch, view });
         } else {
             self.member.persist(Record::View { epoch, view });
         }
-        self.present.turn_to(view);
+        self.present.start_view_change(view);
         true
     }
 
@@ -84,12 +85,12 @@ impl ViewHandler<'_> {
     }
 
     /// Handles a `ViewChange`. Returns false if it is stale or does not fit the current epoch.
-    pub(crate) fn take(&mut self, from: &PublicKey, change: ViewChange) -> bool {
+    pub(crate) fn on_view_change(&mut self, from: &PublicKey, change: ViewChange) -> bool {
         if change.epoch < self.member.epoch() {
             self.send_current_epoch(change.epoch, change.seat);
             return false;
         }
-        if !self.fits_the_epoch(&change) {
+        if !self.fits_epoch(&change) {
             return false;
         }
 
@@ -137,7 +138,7 @@ impl ViewHandler<'_> {
 
     /// Whether the message's checkpoint is in the current epoch or is its base, and all its prepared
     /// proposals lie within the window above that checkpoint.
-    fn fits_the_epoch(&self, change: &ViewChange) -> bool {
+    fn fits_epoch(&self, change: &ViewChange) -> bool {
         let base = self.member.durable().base;
         let stable = change
             .stable
@@ -147,11 +148,11 @@ impl ViewHandler<'_> {
         let high = low.plus(self.member.config().window());
         let within = |p: &Prepared| low < p.proposal.sequence && p.proposal.sequence <= high;
 
-        let of_this = change
+        let is_current_epoch = change
             .stable
             .as_ref()
             .is_none_or(|c| c.vote.epoch == self.member.epoch());
-        let fits = if of_this {
+        let fits = if is_current_epoch {
             stable >= base
         } else {
             stable == base
@@ -161,7 +162,7 @@ impl ViewHandler<'_> {
 
     /// Returns the smallest later view requested, once F + 1 validators request later views (PBFT section
     /// 4.5.2). At least one of them is correct.
-    pub(crate) fn to_join(&self) -> Option<View> {
+    pub(crate) fn view_to_join(&self) -> Option<View> {
         let own = self.member.view();
         let later = || {
             self.present
@@ -192,30 +193,31 @@ impl ViewHandler<'_> {
     /// Starts the view-change timer once a quorum has asked for this view or a later one. On the new primary,
     /// returns a signed `NewView` as soon as a quorum for this view can be chosen whose batches are all
     /// stored locally.
-    pub(crate) fn count(&mut self) -> Counted {
+    pub(crate) fn tally(&mut self) -> ViewChangeTally {
         let Phase::Changing { deadline } = self.present.phase() else {
-            return Counted::Waits;
+            return ViewChangeTally::Waits;
         };
 
         let view = self.member.view();
         // Count requests for later views too. Their senders have abandoned this view, and without them the
         // timer might never start.
-        let gone = self
+        let request_count = self
             .present
             .changes()
             .values()
             .filter(|c| c.view >= view)
             .count();
-        if gone >= self.member.quorum() && deadline.is_none() {
+        if request_count >= self.member.quorum() && deadline.is_none() {
             let timeout = self.present.timeout(self.member.config());
-            self.present.must_begin_by(self.member.now().plus(timeout));
+            self.present
+                .set_new_view_deadline(self.member.now().plus(timeout));
         }
 
         if !self.member.is_primary() || !self.may_vote {
-            return Counted::Waits;
+            return ViewChangeTally::Waits;
         }
         let Some(changes) = self.choose_view_changes() else {
-            return Counted::Lacks;
+            return ViewChangeTally::Lacks;
         };
 
         let mut new_view = NewView {
@@ -227,7 +229,7 @@ impl ViewHandler<'_> {
         new_view.signature = self
             .member
             .sign(&new_view.signing_bytes(self.member.chain()));
-        Counted::Begins(new_view)
+        ViewChangeTally::Begins(new_view)
     }
 
     /// Chooses a quorum of `ViewChange` messages (the set V) whose resulting proposals have all their batches
@@ -238,7 +240,7 @@ impl ViewHandler<'_> {
     fn choose_view_changes(&self) -> Option<Vec<ViewChange>> {
         let view = self.member.view();
         let quorum = self.member.quorum();
-        let mut wishes: Vec<&ViewChange> = self
+        let mut candidates: Vec<&ViewChange> = self
             .present
             .changes()
             .values()
@@ -246,21 +248,24 @@ impl ViewHandler<'_> {
             .collect();
         let stable = |c: &ViewChange| c.stable.as_ref().map(|c| c.vote.sequence);
         // Prefer the latest checkpoints, which leave the fewest proposals to repeat.
-        wishes.sort_by_key(|c| (std::cmp::Reverse(stable(c)), c.seat));
+        candidates.sort_by_key(|c| (std::cmp::Reverse(stable(c)), c.seat));
 
-        while wishes.len() >= quorum {
-            let mut chosen: Vec<ViewChange> =
-                wishes.iter().take(quorum).map(|c| (*c).clone()).collect();
+        while candidates.len() >= quorum {
+            let mut chosen: Vec<ViewChange> = candidates
+                .iter()
+                .take(quorum)
+                .map(|c| (*c).clone())
+                .collect();
             chosen.sort_by_key(|c| c.seat);
 
-            let outcome = NewViewPlan::of(self.member.epoch(), self.member.durable().base, &chosen);
-            let mut proposals = outcome.proposals.into_values();
+            let plan = NewViewPlan::of(self.member.epoch(), self.member.durable().base, &chosen);
+            let mut proposals = plan.proposals.into_values();
             let low = self.member.stable();
             let lacking = proposals.find(|p| p.sequence > low && !self.batches.has_all(p));
             let Some(lacking) = lacking else {
                 return Some(chosen);
             };
-            wishes.retain(|c| c.prepared.iter().all(|p| p.proposal != lacking));
+            candidates.retain(|c| c.prepared.iter().all(|p| p.proposal != lacking));
         }
         None
     }
@@ -272,7 +277,7 @@ impl ViewHandler<'_> {
             new_view
                 .changes
                 .iter()
-                .all(|change| self.fits_the_epoch(change))
+                .all(|change| self.fits_epoch(change))
         };
         new_view.epoch == self.member.epoch()
             && new_view.view >= self.member.view()

@@ -13,7 +13,7 @@ use crate::state::batches::Batches;
 use crate::state::execution::Execution;
 use crate::state::log::Log;
 use crate::state::member::{Member, injected};
-use crate::state::view::PresentView;
+use crate::state::view::CurrentView;
 use crate::vote::{SignedVote, VoteKind};
 
 /// Voting conditions that apply to all sequences.
@@ -62,13 +62,13 @@ impl VoteRules<'_> {
         let (digest, proposal) = slot.proposal.as_ref()?;
 
         let committed = &self.member.durable().committed;
-        let decided = || {
+        let conflicts_with_commit = || {
             committed
                 .get(&sequence)
                 .is_some_and(|c| c.certificate.vote.digest != *digest)
         };
         // A vote persisted before a restart is binding: resend that vote, or cast none.
-        let promised = || {
+        let conflicts_with_own_vote = || {
             self.member
                 .voted_before(sequence)
                 .is_some_and(|(_, vote)| vote.vote.digest != *digest)
@@ -77,9 +77,9 @@ impl VoteRules<'_> {
         let may = !slot.prepares.contains_key(&seat)
             && floor < sequence
             && sequence <= high
-            && !decided()
+            && !conflicts_with_commit()
             && (self.batches.has_all(proposal) || injected!(self.member, PreparedWithoutData))
-            && !promised();
+            && !conflicts_with_own_vote();
         may.then(|| (*digest, proposal.clone()))
     }
 
@@ -120,13 +120,13 @@ impl VoteRules<'_> {
     fn certify(&self, digest: Digest, votes: &BTreeMap<Seat, SignedVote>) -> Option<Certificate> {
         let wanted = self.member.quorum();
         let size = self.member.durable().set.size();
-        let of_it = || votes.values().filter(|v| v.vote.digest == digest);
+        let matching = || votes.values().filter(|v| v.vote.digest == digest);
         // Fast path: this runs for every vote, and most votes do not complete a quorum.
-        if of_it().count() + usize::from(injected!(self.member, DuplicateSigners)) < wanted {
+        if matching().count() + usize::from(injected!(self.member, DuplicateSigners)) < wanted {
             return None;
         }
 
-        let mut votes: Vec<SignedVote> = of_it().copied().collect();
+        let mut votes: Vec<SignedVote> = matching().copied().collect();
         let vote = votes.first()?.vote;
         if injected!(self.member, DuplicateSigners) && votes.len() + 1 == wanted {
             let mut certificate = Certificate::gather(votes.len(), size, vote, &votes)?;
@@ -142,7 +142,7 @@ impl VoteRules<'_> {
 /// Records peers' prepare and commit votes, and casts this replica's votes when their conditions are met.
 pub(crate) struct VoteHandler<'a> {
     pub(crate) member: &'a mut Member,
-    pub(crate) present: &'a PresentView,
+    pub(crate) present: &'a CurrentView,
     pub(crate) log: &'a mut Log,
     pub(crate) batches: &'a mut Batches,
     pub(crate) execution: &'a mut Execution,
@@ -160,7 +160,7 @@ impl VoteHandler<'_> {
     }
 
     /// Handles a prepare or commit vote.
-    pub(crate) fn take(&mut self, vote: SignedVote) {
+    pub(crate) fn on_vote(&mut self, vote: SignedVote) {
         if self.present.accepts_vote(&vote, self.member) {
             self.add(vote);
         }
@@ -245,7 +245,7 @@ impl VoteHandler<'_> {
             return;
         }
 
-        self.batches.committed(&committed.proposal);
+        self.batches.on_committed(&committed.proposal);
         self.member.persist(Record::Committed(committed));
     }
 
@@ -255,7 +255,7 @@ impl VoteHandler<'_> {
             .member
             .durable()
             .committed
-            .get(&self.execution.handed_out().next())
+            .get(&self.execution.dispatched().next())
         {
             if !self.batches.has_all(&next.proposal) && !injected!(self.member, PreparedWithoutData)
             {
@@ -263,7 +263,7 @@ impl VoteHandler<'_> {
             }
 
             let next = next.clone();
-            self.execution.hand_out();
+            self.execution.dispatch_next();
             self.member.push(Output::Execute(next));
         }
     }

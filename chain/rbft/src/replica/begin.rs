@@ -20,7 +20,7 @@ impl Rbft {
         batches: Vec<KnownBatch>,
     ) {
         self.recovery.start(secret);
-        self.end_epoch_for(change);
+        self.schedule_epoch_end(change);
         // Count the archived height from before the restart, in case all validators restart while the archive
         // is unreachable.
         self.archive_handler().record_own_height();
@@ -34,7 +34,7 @@ impl Rbft {
         } in batches
         {
             let own = (origin == self.member.key()).then_some(origin);
-            self.batches.found(digest, own, now, deadline);
+            self.batches.restore(digest, own, now, deadline);
             if done {
                 self.batches
                     .mark_executed(&digest, self.execution.executed());
@@ -44,7 +44,7 @@ impl Rbft {
 
         // Committed blocks will be executed again, so their batches need no new proposal.
         for block in self.member.durable().committed.values() {
-            self.batches.committed(&block.proposal);
+            self.batches.on_committed(&block.proposal);
         }
 
         self.timers
@@ -70,7 +70,7 @@ impl Rbft {
             .as_ref()
             .filter(|_| self.present.is_active())
         {
-            self.begin_with(NewViewPlan::of(
+            self.apply_new_view_plan(NewViewPlan::of(
                 self.epoch(),
                 self.member.durable().base,
                 &new_view.changes,
@@ -83,60 +83,59 @@ impl Rbft {
 
     /// Enters the view of a `NewView`. The proposals derived from its `ViewChange` messages serve as
     /// pre-prepares.
-    pub(super) fn enter(&mut self, new_view: NewView) {
+    pub(super) fn enter_view(&mut self, new_view: NewView) {
         let epoch = self.epoch();
         let base = self.member.durable().base;
-        let mut outcome = NewViewPlan::of(epoch, base, &new_view.changes);
+        let mut plan = NewViewPlan::of(epoch, base, &new_view.changes);
         if injected!(self.member, NewViewFromLowerView) {
-            outcome = NewViewPlan::of_the_lowest(epoch, base, &new_view.changes);
+            plan = NewViewPlan::of_the_lowest(epoch, base, &new_view.changes);
         }
         if injected!(self.member, ViewInDigest) {
-            outcome
-                .proposals
+            plan.proposals
                 .values_mut()
                 .for_each(|p| p.time_ms = p.time_ms.saturating_add(new_view.view.0));
         }
 
         self.member.persist(Record::Entered(new_view));
         self.present.begin(self.view());
-        self.begin_with(outcome);
-        self.batch_handler().give_back();
+        self.apply_new_view_plan(plan);
+        self.batch_handler().drop_over_quota();
 
         let deadline = self.member.now().plus(self.timeout());
         self.batches.restart_timeouts(deadline);
         self.timers.progress.set(deadline);
-        self.batch_handler().repeat_stored();
+        self.batch_handler().resend_stored();
     }
 
     /// Replaces the log with the pre-prepares that a new view starts with, and applies the view's
     /// checkpoint.
-    fn begin_with(&mut self, outcome: NewViewPlan) {
-        self.batch_handler().forget_log(Sequence(u64::MAX));
-        self.present.begin_at(outcome.from);
-        let last = outcome
+    fn apply_new_view_plan(&mut self, plan: NewViewPlan) {
+        self.batch_handler().truncate_log(Sequence(u64::MAX));
+        self.present.begin_at(plan.from);
+        let last = plan
             .proposals
             .keys()
             .next_back()
             .copied()
-            .unwrap_or(outcome.from);
+            .unwrap_or(plan.from);
         self.proposer
             .begin_at(last.max(self.execution.executed()).next());
 
-        if let Some(stable) = outcome.stable {
-            self.certified(stable);
+        if let Some(stable) = plan.stable {
+            self.on_checkpoint_certified(stable);
         }
 
         let low = self.stable();
-        for (sequence, proposal) in outcome.proposals {
+        for (sequence, proposal) in plan.proposals {
             if sequence > low {
                 let digest = proposal.digest(self.member.chain());
-                self.propose_handler().put(digest, proposal);
+                self.propose_handler().add_proposal(digest, proposal);
             }
         }
     }
 
     /// Schedules the end of the epoch for a pending validator set change (see [`crate::Config::epoch_end`]).
-    pub(super) fn end_epoch_for(&mut self, change: Option<SetChange>) {
+    pub(super) fn schedule_epoch_end(&mut self, change: Option<SetChange>) {
         let Some(change) = change else { return };
         let end = if injected!(self.member, EarlyEpoch) {
             self.member.config().boundary_from(change.asked.next())
@@ -184,8 +183,8 @@ impl Rbft {
         );
 
         self.member.push(Output::Epoch(set));
-        self.batch_handler().repeat_stored();
+        self.batch_handler().resend_stored();
         // The new validator set needs this replica's archived height.
-        self.repeat_checkpoint();
+        self.resend_checkpoint();
     }
 }

@@ -2,8 +2,8 @@
 
 use super::Rbft;
 use crate::certificate::Certificate;
-use crate::handle::recovery::Located;
-use crate::handle::view_change::Counted;
+use crate::handle::recovery::LocateOutcome;
+use crate::handle::view_change::ViewChangeTally;
 use crate::ids::{Nonce, Sequence, View};
 use crate::io::{To, ViewCause};
 use crate::message::{Committed, Message, NewView, PqcEntry, ViewChange};
@@ -14,9 +14,12 @@ use crate::vote::{SignedVote, VoteKind};
 impl Rbft {
     /// Starts a view change to `view`.
     pub(crate) fn change_view(&mut self, view: View, cause: ViewCause) {
-        if self.view_handler().turn_to(view) {
-            self.last_turn = Some((self.last_turn.map_or(1, |(turns, _)| turns + 1), cause));
-            self.batch_handler().forget_log(Sequence(u64::MAX));
+        if self.view_handler().advance_view(view) {
+            self.last_view_change = Some((
+                self.last_view_change.map_or(1, |(turns, _)| turns + 1),
+                cause,
+            ));
+            self.batch_handler().truncate_log(Sequence(u64::MAX));
             self.request_view();
         }
     }
@@ -31,25 +34,25 @@ impl Rbft {
     /// Tallies the `ViewChange` messages. The new primary then starts its view, or fetches the
     /// batches that it lacks.
     pub(super) fn tally_view_changes(&mut self) {
-        match self.view_handler().count() {
-            Counted::Waits => {}
-            Counted::Lacks => self.batch_handler().fetch(),
-            Counted::Begins(new_view) => {
-                self.enter(new_view.clone());
+        match self.view_handler().tally() {
+            ViewChangeTally::Waits => {}
+            ViewChangeTally::Lacks => self.batch_handler().fetch(),
+            ViewChangeTally::Begins(new_view) => {
+                self.enter_view(new_view.clone());
                 self.member.send(To::All, Message::NewView(new_view));
             }
         }
     }
 
-    pub(crate) fn take_view_change(&mut self, from: &PublicKey, change: ViewChange) {
+    pub(crate) fn on_view_change(&mut self, from: &PublicKey, change: ViewChange) {
         if change.epoch > self.epoch() {
             return self.recovery_handler().record_later_epoch(change.seat);
         }
-        if !self.view_handler().take(from, change) {
+        if !self.view_handler().on_view_change(from, change) {
             return;
         }
 
-        if let Some(view) = self.view_handler().to_join() {
+        if let Some(view) = self.view_handler().view_to_join() {
             self.change_view(view, ViewCause::Others);
         } else if !self.is_waiting_for_the_archive() && self.view_handler().joins_minority() {
             self.change_view(self.view().next(), ViewCause::Others);
@@ -57,13 +60,13 @@ impl Rbft {
         self.tally_view_changes();
     }
 
-    pub(crate) fn take_new_view(&mut self, new_view: NewView) {
+    pub(crate) fn on_new_view(&mut self, new_view: NewView) {
         if self.view_handler().may_enter(&new_view) {
-            self.enter(new_view);
+            self.enter_view(new_view);
         }
     }
 
-    pub(crate) fn take_checkpoint(
+    pub(crate) fn on_checkpoint(
         &mut self,
         from: &PublicKey,
         vote: SignedVote,
@@ -72,23 +75,31 @@ impl Rbft {
         if vote.vote.epoch > self.epoch() {
             return self.recovery_handler().record_later_epoch(vote.seat);
         }
-        if let Some(certificate) = self.checkpoint_handler().take(from, vote, persisted) {
-            self.certified(certificate);
+        if let Some(certificate) = self
+            .checkpoint_handler()
+            .on_checkpoint(from, vote, persisted)
+        {
+            self.on_checkpoint_certified(certificate);
         }
     }
 
     /// Handles a `Recovery` response. Once a quorum has responded, catches up to their highest checkpoint.
-    pub(crate) fn located(&mut self, from: PublicKey, nonce: Nonce, stable: Option<Certificate>) {
-        match self.recovery_handler().located(from, nonce, stable) {
-            Located::Asks => return,
-            Located::UpToDate => {}
-            Located::Behind(certificate) => {
-                self.certified(certificate);
-                self.recovery_handler().update();
+    pub(crate) fn on_recovery(
+        &mut self,
+        from: PublicKey,
+        nonce: Nonce,
+        stable: Option<Certificate>,
+    ) {
+        match self.recovery_handler().on_recovery(from, nonce, stable) {
+            LocateOutcome::Asks => return,
+            LocateOutcome::UpToDate => {}
+            LocateOutcome::Behind(certificate) => {
+                self.on_checkpoint_certified(certificate);
+                self.recovery_handler().start_state_transfer();
             }
         }
 
-        self.recovery_handler().fetch();
+        self.recovery_handler().fetch_pqc();
         // Resume a view change that a restart interrupted.
         if !self.present.is_active() {
             self.request_view();
@@ -96,7 +107,7 @@ impl Rbft {
     }
 
     /// Applies one entry of a peer's `Pqc` response.
-    pub(super) fn take_pqc(&mut self, entry: PqcEntry) {
+    pub(super) fn apply_pqc_entry(&mut self, entry: PqcEntry) {
         let PqcEntry {
             proposal,
             committed,
@@ -134,10 +145,10 @@ impl Rbft {
         }
 
         if let Some(vote) = proposed {
-            self.propose_handler().take(proposal, vote);
+            self.propose_handler().on_pre_prepare(proposal, vote);
         }
         votes
             .into_iter()
-            .for_each(|vote| self.vote_handler().take(vote));
+            .for_each(|vote| self.vote_handler().on_vote(vote));
     }
 }

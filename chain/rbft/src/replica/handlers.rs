@@ -34,7 +34,7 @@ impl Rbft {
             batches: &mut self.batches,
             agenda: &self.agenda,
             executed: self.execution.executed(),
-            handed_out: self.execution.handed_out(),
+            handed_out: self.execution.dispatched(),
             archived: self.archive.own(),
             context,
         }

@@ -20,35 +20,35 @@ use crate::io::{Input, Output, ViewCause};
 use crate::message::Message;
 use crate::signature::{PublicKey, Signer};
 use crate::state::agenda::Agenda;
-use crate::state::archive::Archive;
+use crate::state::archive::ArchivedHeights;
 use crate::state::batches::Batches;
 use crate::state::checkpoints::Checkpoints;
 use crate::state::execution::Execution;
 use crate::state::log::Log;
 use crate::state::member::{Member, injected};
 use crate::state::proposer::Proposer;
-use crate::state::recovery::{Recovery, Step};
+use crate::state::recovery::{Recovery, RecoveryStep};
 use crate::state::timers::Timers;
-use crate::state::view::{Phase, PresentView};
+use crate::state::view::{CurrentView, Phase};
 use crate::validators::ValidatorSet;
 
 /// The consensus state machine of one replica.
 pub struct Rbft {
     pub(crate) member: Member,
-    pub(crate) present: PresentView,
+    pub(crate) present: CurrentView,
     pub(crate) log: Log,
     /// Voting conditions at the last full scan of the log. A change triggers another scan.
-    looked_at: Option<VoteContext>,
+    last_scan_context: Option<VoteContext>,
     pub(crate) batches: Batches,
     pub(crate) proposer: Proposer,
     pub(crate) execution: Execution,
-    archive: Archive,
+    archive: ArchivedHeights,
     pub(crate) checkpoints: Checkpoints,
     agenda: Agenda,
     pub(crate) recovery: Recovery,
     timers: Timers,
     /// Number of view changes requested since startup, and the cause of the last one.
-    last_turn: Option<(u64, ViewCause)>,
+    last_view_change: Option<(u64, ViewCause)>,
 }
 
 impl Rbft {
@@ -63,18 +63,18 @@ impl Rbft {
         config.check()?;
         let executed = durable.low();
         Ok(Self {
-            present: PresentView::new(durable.view, durable.is_active(), durable.base),
+            present: CurrentView::new(durable.view, durable.is_active(), durable.base),
             log: Log::default(),
-            looked_at: None,
+            last_scan_context: None,
             batches: Batches::new(durable.set.faulty() + 1),
             proposer: Proposer::new(executed.next()),
             execution: Execution::new(executed),
-            archive: Archive::new(durable.archived),
+            archive: ArchivedHeights::new(durable.archived),
             checkpoints: Checkpoints::default(),
             agenda: Agenda::default(),
             recovery: Recovery::default(),
             timers: Timers::new(),
-            last_turn: None,
+            last_view_change: None,
             member: Member::new(chain, config, own, durable),
         })
     }
@@ -82,7 +82,7 @@ impl Rbft {
     /// Injects a bug, to test that the simulator detects it.
     #[cfg(feature = "testing")]
     pub fn plant(&mut self, bug: Option<crate::bug::Bug>) {
-        self.member.plant(bug);
+        self.member.inject_bug(bug);
     }
 
     /// Processes one input at time `now`, and returns the actions to perform. Time never goes backwards: an
@@ -107,7 +107,7 @@ impl Rbft {
             }
             Input::Submit(batch) => self.batch_handler().submit(batch),
             Input::BatchStored { digest, done } => {
-                if self.batch_handler().store(digest, done) {
+                if self.batch_handler().on_stored(digest, done) {
                     self.tally_view_changes();
                 }
             }
@@ -138,20 +138,22 @@ impl Rbft {
         match message {
             Message::Batch(batch) => {
                 let digest = digest.unwrap_or_else(|| batch.digest());
-                self.batch_handler().take(from, digest, batch);
+                self.batch_handler().on_batch(from, digest, batch);
             }
             Message::Stored(digests) => self.batch_handler().record_stored(&from, &digests),
-            Message::FetchBatches(digests) => self.answer_handler(from).batches(digests),
-            Message::PrePrepare { proposal, vote } => self.propose_handler().take(proposal, vote),
-            Message::Prepare(vote) | Message::Commit(vote) => self.vote_handler().take(vote),
-            Message::Checkpoint { vote, persisted } => self.take_checkpoint(&from, vote, persisted),
+            Message::FetchBatches(digests) => self.answer_handler(from).on_fetch_batches(digests),
+            Message::PrePrepare { proposal, vote } => {
+                self.propose_handler().on_pre_prepare(proposal, vote)
+            }
+            Message::Prepare(vote) | Message::Commit(vote) => self.vote_handler().on_vote(vote),
+            Message::Checkpoint { vote, persisted } => self.on_checkpoint(&from, vote, persisted),
             Message::Archived { epoch, persisted } => self
                 .archive_handler()
                 .record_height(&from, epoch, persisted),
-            Message::ViewChange(change) => self.take_view_change(&from, change),
-            Message::NewView(new_view) => self.take_new_view(new_view),
+            Message::ViewChange(change) => self.on_view_change(&from, change),
+            Message::NewView(new_view) => self.on_new_view(new_view),
             Message::Negotiate { nonce, epoch, view } => {
-                self.answer_handler(from).view(nonce, epoch, view)
+                self.answer_handler(from).on_negotiate(nonce, epoch, view)
             }
             Message::Negotiated {
                 nonce,
@@ -160,30 +162,36 @@ impl Rbft {
             } => {
                 if let Some(newest) = self
                     .recovery_handler()
-                    .negotiated(from, nonce, epoch, new_view)
+                    .on_negotiated(from, nonce, epoch, new_view)
                 {
-                    self.take_new_view(newest);
+                    self.on_new_view(newest);
                 }
             }
-            Message::RecoveryInit { nonce, epoch } => self.answer_handler(from).place(nonce, epoch),
+            Message::RecoveryInit { nonce, epoch } => {
+                self.answer_handler(from).on_recovery_init(nonce, epoch)
+            }
             Message::Recovery {
                 nonce,
                 stable,
                 executed: _,
-            } => self.located(from, nonce, stable),
-            Message::FetchPqc { from: first, to } => self.answer_handler(from).pqc(first, to),
-            Message::Pqc(entries) => entries.into_iter().for_each(|entry| self.take_pqc(entry)),
+            } => self.on_recovery(from, nonce, stable),
+            Message::FetchPqc { from: first, to } => {
+                self.answer_handler(from).on_fetch_pqc(first, to)
+            }
+            Message::Pqc(entries) => entries
+                .into_iter()
+                .for_each(|entry| self.apply_pqc_entry(entry)),
         }
     }
 
     /// Casts the votes, dispatches the blocks and sends the proposals that the last input made possible.
     fn make_progress(&mut self) {
         let context = self.vote_context();
-        if self.looked_at.replace(context) != Some(context) {
+        if self.last_scan_context.replace(context) != Some(context) {
             self.log.touch_all();
         }
 
-        let touched = self.log.touched();
+        let touched = self.log.take_touched();
         let mut votes = self.vote_handler();
         touched
             .into_iter()
@@ -200,7 +208,7 @@ impl Rbft {
             active: self.present.is_active(),
             may_vote: self.takes_part(),
             floor: self.voting_floor(),
-            high: self.high(),
+            high: self.voting_ceiling(),
         }
     }
 
@@ -307,16 +315,16 @@ impl Rbft {
     /// Returns the number of view changes requested since startup and the cause of the last one, if there
     /// were any.
     pub fn last_turn(&self) -> Option<(u64, ViewCause)> {
-        self.last_turn
+        self.last_view_change
     }
 
     /// Whether the replica may vote: it is in the validator set, has its vote log, has located the chain
     /// since startup, and has not diverged.
     pub fn takes_part(&self) -> bool {
-        let silent =
+        let has_lost_votes =
             self.member.durable().amnesia.is_some() && !injected!(self.member, AmnesiacVotes);
         self.member.seat().is_some()
-            && !silent
+            && !has_lost_votes
             && !self.checkpoints.has_diverged()
             && !self.recovery.is_starting_up()
     }
@@ -327,7 +335,7 @@ impl Rbft {
             _ if self.checkpoints.has_diverged() => "diverged",
             // Until it has located the chain after startup, its state may be stale.
             _ if self.recovery.is_starting_up() => "negotiating",
-            (Some(Step::Updating { .. }), _) => "updating",
+            (Some(RecoveryStep::Updating { .. }), _) => "updating",
             (Some(_), _) => "locating",
             _ if self.member.durable().amnesia.is_some() => "rejoining",
             _ if self.member.seat().is_none() => "watching",
@@ -391,7 +399,7 @@ impl Rbft {
 
     /// Returns the highest sequence at which the replica may vote: the high water mark, limited by the end of
     /// the epoch and by the archive bound.
-    pub(crate) fn high(&self) -> Sequence {
+    pub(crate) fn voting_ceiling(&self) -> Sequence {
         let window = self.member.high_water_mark();
         let end = self.epoch_end().unwrap_or(Sequence(u64::MAX));
         let archive = self

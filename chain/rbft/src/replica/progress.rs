@@ -20,7 +20,7 @@ impl Rbft {
         }
 
         self.execution.reach(sequence);
-        self.timers.look.set(
+        self.timers.checkpoint_query.set(
             self.member
                 .now()
                 .plus(2 * self.member.config().request_timeout_ms),
@@ -30,11 +30,11 @@ impl Rbft {
         self.recovery.on_progress();
         self.recovery.on_reached(sequence);
 
-        self.end_epoch_for(change);
+        self.schedule_epoch_end(change);
         if self.member.config().is_boundary(sequence) || self.checkpoints.is_requested(sequence) {
             self.agenda.reach_checkpoint(sequence);
-            if let Some(certificate) = self.checkpoint_handler().reach(sequence, state) {
-                self.certified(certificate);
+            if let Some(certificate) = self.checkpoint_handler().on_reached(sequence, state) {
+                self.on_checkpoint_certified(certificate);
             }
         }
         self.stabilize_reached_checkpoint();
@@ -58,7 +58,7 @@ impl Rbft {
         self.checkpoints.put_state(sequence, digest);
         done.iter()
             .for_each(|batch| self.batches.mark_executed(batch, sequence));
-        self.end_epoch_for(change);
+        self.schedule_epoch_end(change);
         self.recovery.on_reached(sequence);
 
         self.make_stable(certificate);
@@ -66,27 +66,27 @@ impl Rbft {
         self.timers.progress.stop();
 
         // The other replicas have advanced during the transfer.
-        self.recovery_handler().fetch();
+        self.recovery_handler().fetch_pqc();
         self.sync_if_beyond_window();
     }
 
     /// Handles `Input::Archived`, and broadcasts the new height because the chain may be waiting for it.
     pub(super) fn on_archived(&mut self, sequence: Sequence) {
-        if self.archive_handler().rise(sequence) {
-            self.batch_handler().forget();
-            self.repeat_checkpoint();
+        if self.archive_handler().raise_own_height(sequence) {
+            self.batch_handler().prune();
+            self.resend_checkpoint();
         }
     }
 
-    pub(super) fn repeat_checkpoint(&mut self) {
-        if let Some(certificate) = self.checkpoint_handler().repeat() {
-            self.certified(certificate);
+    pub(super) fn resend_checkpoint(&mut self) {
+        if let Some(certificate) = self.checkpoint_handler().resend() {
+            self.on_checkpoint_certified(certificate);
         }
     }
 
     /// Handles a checkpoint certificate. The checkpoint becomes stable as soon as the local state reaches and
     /// matches it.
-    pub(crate) fn certified(&mut self, certificate: Certificate) {
+    pub(crate) fn on_checkpoint_certified(&mut self, certificate: Certificate) {
         let sequence = certificate.vote.sequence;
         // Ignore past epochs: validators that have left could sign anything for them.
         if sequence <= self.stable() || certificate.vote.epoch != self.epoch() {
@@ -97,7 +97,7 @@ impl Rbft {
         }
 
         self.checkpoints.certified_ahead(certificate);
-        self.timers.progress.set_by(
+        self.timers.progress.set_no_later_than(
             self.member
                 .now()
                 .plus(self.member.config().request_timeout_ms),
@@ -116,7 +116,7 @@ impl Rbft {
                 .ahead()
                 .is_some_and(|c| c.vote.sequence > end)
         {
-            self.recovery_handler().update();
+            self.recovery_handler().start_state_transfer();
         }
     }
 
@@ -137,7 +137,7 @@ impl Rbft {
 
         match self.checkpoints.state_at(sequence) {
             Some(ours) if ours != theirs => {
-                if self.checkpoints.diverge() {
+                if self.checkpoints.mark_diverged() {
                     self.member.push(Output::Diverged {
                         sequence,
                         ours,
@@ -153,9 +153,9 @@ impl Rbft {
 
         self.member.persist(Record::Stable(certificate.clone()));
         self.batches.prune_late(sequence);
-        self.batch_handler().forget_log(sequence);
-        self.checkpoints.forget(sequence);
-        self.batch_handler().forget();
+        self.batch_handler().truncate_log(sequence);
+        self.checkpoints.prune(sequence);
+        self.batch_handler().prune();
 
         if self.epoch_end() == Some(sequence) {
             self.begin_epoch(certificate);

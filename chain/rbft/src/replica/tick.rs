@@ -35,7 +35,7 @@ impl Rbft {
         }
 
         if self.timers.progress.is_due(now) {
-            self.stalled();
+            self.on_progress_timeout();
         }
 
         if self.timers.resend.is_due(now) {
@@ -54,30 +54,34 @@ impl Rbft {
     }
 
     /// Handles a progress timeout: a block was expected, but none was executed.
-    fn stalled(&mut self) {
+    fn on_progress_timeout(&mut self) {
         self.timers
             .progress
             .set(self.member.now().plus(self.timeout()));
 
         if self.checkpoints.ahead().is_some() {
-            return self.recovery_handler().update();
+            return self.recovery_handler().start_state_transfer();
         }
         // Local execution is slow, which is not the primary's fault.
         if self.execution.is_busy() {
             return;
         }
 
-        let open = self
+        let has_uncommitted = self
             .log
             .slots()
             .any(|s| s.proposal.is_some() && !s.committed);
-        let due = self.needs_block() || open || self.has_gap();
+        let due = self.needs_block() || has_uncommitted || self.has_gap();
         if !due || self.is_waiting_for_the_archive() {
             return self.timers.progress.stop();
         }
 
         // The gap may exist only on this replica, so ask the peers first.
-        if !open && self.has_gap() && self.recovery.look() && self.recovery.step().is_none() {
+        if !has_uncommitted
+            && self.has_gap()
+            && self.recovery.try_start_gap_query()
+            && self.recovery.step().is_none()
+        {
             return self.recovery_handler().locate(false);
         }
 
@@ -90,7 +94,7 @@ impl Rbft {
     /// primary could halt the chain by skipping a sequence. The next view fills it with a null request (PBFT
     /// section 4.4).
     fn has_gap(&self) -> bool {
-        let next = self.execution.handed_out().next();
+        let next = self.execution.dispatched().next();
         let committed = &self.member.durable().committed;
         committed
             .range(next..)
@@ -106,34 +110,34 @@ impl Rbft {
     /// Retransmits messages that may have been lost.
     fn resend(&mut self) {
         let now = self.member.now();
-        self.recovery_handler().repeat();
+        self.recovery_handler().resend();
         if !self.present.is_active() {
             self.request_view();
         }
 
         // Ask even during a state transfer: the peers may have moved to a later checkpoint and pruned the
         // requested state.
-        if self.timers.look.is_due(now) && !self.recovery.is_asking() {
+        if self.timers.checkpoint_query.is_due(now) && !self.recovery.is_asking() {
             self.recovery_handler().locate(false);
         }
 
         self.batch_handler().fetch();
-        let open = self.log.slots().any(|s| !s.committed) || self.has_gap();
-        if open || self.checkpoints.ahead().is_some() {
-            self.recovery_handler().fetch();
+        let has_uncommitted = self.log.slots().any(|s| !s.committed) || self.has_gap();
+        if has_uncommitted || self.checkpoints.ahead().is_some() {
+            self.recovery_handler().fetch_pqc();
         }
 
-        let due = open || self.needs_block() || self.checkpoints.ahead().is_some();
+        let due = has_uncommitted || self.needs_block() || self.checkpoints.ahead().is_some();
         if due {
             self.timers.progress.start(now.plus(self.timeout()));
         }
-        self.propose_handler().repeat();
+        self.propose_handler().resend();
 
-        let at_its_beginning =
+        let is_at_epoch_start =
             self.execution.executed() == self.member.durable().base && self.epoch().0 > 0;
-        let untold = !self.checkpoints.is_empty();
-        if untold || self.is_waiting_for_the_archive() || at_its_beginning {
-            self.repeat_checkpoint();
+        let has_pending_checkpoint = !self.checkpoints.is_empty();
+        if has_pending_checkpoint || self.is_waiting_for_the_archive() || is_at_epoch_start {
+            self.resend_checkpoint();
         }
 
         if let Some(nonce) = self.member.durable().amnesia

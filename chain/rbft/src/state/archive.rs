@@ -8,18 +8,18 @@ use crate::validators::ValidatorSet;
 
 /// Each validator's reported archived height, and the agreed height derived from them.
 #[derive(Debug)]
-pub(crate) struct Archive {
+pub(crate) struct ArchivedHeights {
     own: Sequence,
-    heard: BTreeMap<Seat, Sequence>,
+    reports: BTreeMap<Seat, Sequence>,
     agreed: Sequence,
 }
 
-impl Archive {
+impl ArchivedHeights {
     /// Starts with this replica's own archived height and no reports.
     pub(crate) fn new(own: Sequence) -> Self {
         Self {
             own,
-            heard: BTreeMap::new(),
+            reports: BTreeMap::new(),
             agreed: Sequence(0),
         }
     }
@@ -43,33 +43,33 @@ impl Archive {
     }
 
     /// Raises this replica's archived height. Returns false if it did not increase.
-    pub(crate) fn rise(&mut self, sequence: Sequence) -> bool {
-        let rises = sequence > self.own;
+    pub(crate) fn raise_own_height(&mut self, sequence: Sequence) -> bool {
+        let is_raised = sequence > self.own;
         self.own = self.own.max(sequence);
-        rises
+        is_raised
     }
 
     /// Records a validator's archived height, and updates the agreed height.
     pub(crate) fn record_height(&mut self, seat: Seat, sequence: Sequence, set: &ValidatorSet) {
-        let known = self.heard.entry(seat).or_default();
+        let known = self.reports.entry(seat).or_default();
         if *known < sequence {
             *known = sequence;
-            self.count(set);
+            self.update_agreed(set);
         }
     }
 
     /// Discards the peers' reports, because validator indexes change with the epoch.
     pub(crate) fn begin_epoch(&mut self, own: Option<Seat>, set: &ValidatorSet) {
-        self.heard = own.into_iter().map(|seat| (seat, self.own)).collect();
-        self.count(set);
+        self.reports = own.into_iter().map(|seat| (seat, self.own)).collect();
+        self.update_agreed(set);
     }
 
     /// Sets the agreed height to the (F + 1)-th highest report, which at least one correct validator has
     /// reached.
-    fn count(&mut self, set: &ValidatorSet) {
+    fn update_agreed(&mut self, set: &ValidatorSet) {
         let mut heights: Vec<Sequence> = set
             .seats()
-            .map(|seat| self.heard.get(&seat).copied().unwrap_or_default())
+            .map(|seat| self.reports.get(&seat).copied().unwrap_or_default())
             .collect();
         heights.sort_unstable_by(|a, b| b.cmp(a));
         self.agreed = heights.get(set.faulty()).copied().unwrap_or_default();

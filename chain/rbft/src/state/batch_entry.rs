@@ -1,7 +1,7 @@
 //! Per-batch state, and the indexes that avoid scanning all batches: uncommitted batches per account, batches
 //! ready to propose, deadlines, and committed batches.
 //!
-//! The indexes are derived from the entries. Only [`Tables::moved`] updates them, from an entry's old and new
+//! The indexes are derived from the entries. Only [`BatchIndexes::update`] updates them, from an entry's old and new
 //! value.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use crate::signature::PublicKey;
 
 /// How far a batch's timeout has escalated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Waiting {
+pub(crate) enum TimeoutStage {
     /// The batch has not timed out in this view.
     Fresh,
     /// The batch timed out and was forwarded while older batches were ahead of it in its account.
@@ -23,7 +23,7 @@ pub(crate) enum Waiting {
 
 /// The quota account that a held batch is charged to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Account {
+pub(crate) enum QuotaAccount {
     /// Received from this validator, which created it.
     Made(PublicKey),
     /// Received from this validator, which forwarded it for another.
@@ -37,25 +37,25 @@ pub(crate) enum Account {
 /// State of one held batch.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BatchEntry {
-    pub(crate) account: Account,
+    pub(crate) account: QuotaAccount,
     /// Position in the arrival order of all batches. Reassigned when the batch moves to another account.
     pub(crate) turn: u64,
     pub(crate) stored: bool,
-    pub(crate) waiting: Waiting,
+    pub(crate) waiting: TimeoutStage,
     /// Time at which the batch was stored.
-    pub(crate) since: Time,
+    pub(crate) stored_at: Time,
     pub(crate) deadline: Time,
     /// Whether F + 1 validators have the batch and it is not yet proposed. Meaningful only while it is
     /// uncommitted.
-    pub(crate) free: bool,
+    pub(crate) is_proposable: bool,
     /// Sequence at which the batch was committed or found to be executed.
-    pub(crate) done: Option<Sequence>,
+    pub(crate) done_at: Option<Sequence>,
 }
 
 impl BatchEntry {
     /// Creates the entry for a batch that is not yet on disk.
-    pub(crate) fn new(account: Account, turn: u64) -> Self {
-        let waiting = Waiting::Fresh;
+    pub(crate) fn new(account: QuotaAccount, turn: u64) -> Self {
+        let waiting = TimeoutStage::Fresh;
         let never = Time(u64::MAX);
         let stored = false;
         let free = false;
@@ -65,125 +65,124 @@ impl BatchEntry {
             turn,
             stored,
             waiting,
-            since: never,
+            stored_at: never,
             deadline: never,
-            free,
-            done,
+            is_proposable: free,
+            done_at: done,
         }
     }
 
     /// Whether the batch is on disk and not yet committed.
-    pub(crate) fn waits(&self) -> bool {
-        self.stored && self.done.is_none()
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.stored && self.done_at.is_none()
     }
 
-    /// Returns the batch's key in `Tables::open`, or `None` if the batch does not belong in that
+    /// Returns the batch's key in `BatchIndexes::uncommitted_key`, or `None` if the batch does not belong in that
     /// index.
-    fn open(&self) -> Option<AccountEntry> {
-        self.done.is_none().then_some((self.account, self.turn))
+    fn uncommitted_key(&self) -> Option<AccountEntry> {
+        self.done_at.is_none().then_some((self.account, self.turn))
     }
 
-    fn ready(&self) -> Option<AccountEntry> {
-        (self.waits() && self.free).then_some((self.account, self.turn))
+    fn ready_key(&self) -> Option<AccountEntry> {
+        (self.is_waiting() && self.is_proposable).then_some((self.account, self.turn))
     }
 
-    fn due(&self) -> Option<(Time, u64)> {
-        self.waits().then_some((self.deadline, self.turn))
+    fn deadline_key(&self) -> Option<(Time, u64)> {
+        self.is_waiting().then_some((self.deadline, self.turn))
     }
 
-    fn over(&self) -> Option<(Sequence, u64)> {
-        self.done.map(|done| (done, self.turn))
+    fn committed_key(&self) -> Option<(Sequence, u64)> {
+        self.done_at.map(|done| (done, self.turn))
     }
 }
 
 /// An account, and a batch's position in the arrival order.
-type AccountEntry = (Account, u64);
+type AccountEntry = (QuotaAccount, u64);
 
 /// Batch digests per account, in arrival order. Empty accounts are removed.
-pub(crate) type Turns = BTreeMap<Account, BTreeMap<u64, Digest>>;
+pub(crate) type AccountQueues = BTreeMap<QuotaAccount, BTreeMap<u64, Digest>>;
 
 /// Indexes over the held batches.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tables {
+pub(crate) struct BatchIndexes {
     /// Uncommitted batches.
-    pub(crate) open: Turns,
+    pub(crate) uncommitted: AccountQueues,
     /// Uncommitted batches that are ready to be proposed.
-    pub(crate) ready: Turns,
+    pub(crate) ready: AccountQueues,
     /// Stored, uncommitted batches by deadline.
-    pub(crate) due: BTreeMap<(Time, u64), Digest>,
+    pub(crate) by_deadline: BTreeMap<(Time, u64), Digest>,
     /// Committed batches by sequence.
-    pub(crate) over: BTreeMap<(Sequence, u64), Digest>,
+    pub(crate) committed: BTreeMap<(Sequence, u64), Digest>,
 }
 
-impl Tables {
+impl BatchIndexes {
     /// Updates the indexes when a batch's entry changes. An entry of `None` means that the batch is
     /// not held.
-    pub(crate) fn moved(
+    pub(crate) fn update(
         &mut self,
         digest: Digest,
-        was: Option<&BatchEntry>,
-        is: Option<&BatchEntry>,
+        old: Option<&BatchEntry>,
+        new: Option<&BatchEntry>,
     ) {
         let both =
-            |key: fn(&BatchEntry) -> Option<AccountEntry>| (was.and_then(key), is.and_then(key));
-        reorder(&mut self.open, digest, both(BatchEntry::open));
-        reorder(&mut self.ready, digest, both(BatchEntry::ready));
-
-        replace(
-            &mut self.due,
+            |key: fn(&BatchEntry) -> Option<AccountEntry>| (old.and_then(key), new.and_then(key));
+        requeue(
+            &mut self.uncommitted,
             digest,
-            (was.and_then(BatchEntry::due), is.and_then(BatchEntry::due)),
+            both(BatchEntry::uncommitted_key),
         );
-        replace(
-            &mut self.over,
+        requeue(&mut self.ready, digest, both(BatchEntry::ready_key));
+
+        rekey(
+            &mut self.by_deadline,
             digest,
-            (
-                was.and_then(BatchEntry::over),
-                is.and_then(BatchEntry::over),
-            ),
+            old.and_then(BatchEntry::deadline_key),
+            new.and_then(BatchEntry::deadline_key),
+        );
+        rekey(
+            &mut self.committed,
+            digest,
+            old.and_then(BatchEntry::committed_key),
+            new.and_then(BatchEntry::committed_key),
         );
     }
 }
 
 /// Moves a batch from its old account and position to the new ones. `None` means that it is not
 /// queued.
-fn reorder(
-    turns: &mut Turns,
+fn requeue(
+    queues: &mut AccountQueues,
     digest: Digest,
-    (was, is): (Option<AccountEntry>, Option<AccountEntry>),
+    (old, new): (Option<AccountEntry>, Option<AccountEntry>),
 ) {
-    if was == is {
+    if old == new {
         return;
     }
 
-    if let Some((account, turn)) = was
-        && let Some(own) = turns.get_mut(&account)
+    if let Some((account, turn)) = old
+        && let Some(queue) = queues.get_mut(&account)
     {
-        own.remove(&turn);
-        if own.is_empty() {
-            turns.remove(&account);
+        queue.remove(&turn);
+        if queue.is_empty() {
+            queues.remove(&account);
         }
     }
 
-    if let Some((account, turn)) = is {
-        turns.entry(account).or_default().insert(turn, digest);
+    if let Some((account, turn)) = new {
+        queues.entry(account).or_default().insert(turn, digest);
     }
 }
 
 /// Moves a batch from its old key to its new key. `None` means that it is not in `table`.
-fn replace<K: Ord>(
-    table: &mut BTreeMap<K, Digest>,
-    digest: Digest,
-    (was, is): (Option<K>, Option<K>),
-) {
-    if was == is {
+fn rekey<K: Ord>(table: &mut BTreeMap<K, Digest>, digest: Digest, old: Option<K>, new: Option<K>) {
+    if old == new {
         return;
     }
 
-    was.iter().for_each(|key| {
+    old.iter().for_each(|key| {
         table.remove(key);
     });
-    is.into_iter().for_each(|key| {
+    new.into_iter().for_each(|key| {
         table.insert(key, digest);
     });
 }

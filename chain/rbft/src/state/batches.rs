@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use super::batch_entry::{Account, BatchEntry, Tables, Waiting};
+use super::batch_entry::{BatchEntry, BatchIndexes, QuotaAccount, TimeoutStage};
 use super::log::Log;
 use super::reports::Reports;
 use crate::ids::{Digest, Seat, Sequence, Time};
@@ -17,7 +17,7 @@ use crate::signature::PublicKey;
 
 /// Result of offering a received batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Offered {
+pub(crate) enum OfferOutcome {
     /// The batch is new and was accepted.
     New,
     /// The batch is already held.
@@ -30,72 +30,82 @@ pub(crate) enum Offered {
 #[derive(Debug)]
 pub(crate) struct Batches {
     held: BTreeMap<Digest, BatchEntry>,
-    tables: Tables,
+    indexes: BatchIndexes,
     /// Counter that assigns positions in the arrival order.
-    turns: u64,
+    arrival_counter: u64,
     reports: Reports,
     /// Number of validators, including this one, that must have a batch before it is proposed.
-    enough: usize,
+    min_holders: usize,
     /// Commit sequences of batches that were committed before they reached the disk.
-    late: BTreeMap<Digest, Sequence>,
+    committed_before_stored: BTreeMap<Digest, Sequence>,
     /// Number of consecutive fetch rounds in which no missing batch arrived.
-    tries: u32,
+    failed_fetch_rounds: u32,
     /// Total number of fetch rounds.
-    rounds: usize,
+    fetch_rounds: usize,
 }
 
 impl Batches {
     /// Creates an empty table. `enough` validators must report having a batch before it may be proposed.
     pub(crate) fn new(enough: usize) -> Self {
         let held = BTreeMap::new();
-        let tables = Tables::default();
+        let tables = BatchIndexes::default();
         let turns = 0;
         let reports = Reports::default();
         let late = BTreeMap::new();
         Self {
             held,
-            tables,
-            turns,
+            indexes: tables,
+            arrival_counter: turns,
             reports,
-            enough,
-            late,
-            tries: 0,
-            rounds: 0,
+            min_holders: enough,
+            committed_before_stored: late,
+            failed_fetch_rounds: 0,
+            fetch_rounds: 0,
         }
     }
 
-    /// Accepts a new batch if `account` has fewer than `room` uncommitted batches. The caller must store it
+    /// Accepts a new batch if `account` has fewer than `quota` uncommitted batches. The caller must store it
     /// if the result is `New`.
-    pub(crate) fn offer(&mut self, digest: Digest, account: Account, room: usize) -> Offered {
-        let full = self.tables.open.get(&account).map_or(0, BTreeMap::len) >= room;
+    pub(crate) fn offer(
+        &mut self,
+        digest: Digest,
+        account: QuotaAccount,
+        quota: usize,
+    ) -> OfferOutcome {
+        let full = self
+            .indexes
+            .uncommitted
+            .get(&account)
+            .map_or(0, BTreeMap::len)
+            >= quota;
         if let Some(held) = self.held.get(&digest) {
             // Charge the batch to this account, so that it stays even if its proposal is dropped.
-            if held.account == Account::Lent && held.done.is_none() && !full {
-                self.turns += 1;
-                let turn = self.turns;
-                self.change(&digest, |held| {
+            if held.account == QuotaAccount::Lent && held.done_at.is_none() && !full {
+                self.arrival_counter += 1;
+                let turn = self.arrival_counter;
+                self.update_entry(&digest, |held| {
                     held.account = account;
                     held.turn = turn;
                 });
             }
-            return Offered::Known;
+            return OfferOutcome::Known;
         }
 
         if full {
-            return Offered::Full;
+            return OfferOutcome::Full;
         }
 
         self.hold(digest, account);
-        Offered::New
+        OfferOutcome::New
     }
 
     /// Accepts a batch over quota because a proposal lists it.
-    pub(crate) fn lend(&mut self, digest: Digest) {
-        self.hold(digest, Account::Lent);
+    pub(crate) fn accept_over_quota(&mut self, digest: Digest) {
+        self.hold(digest, QuotaAccount::Lent);
     }
 
     /// Registers a batch found on disk at startup, ignoring quotas.
-    pub(crate) fn found(
+    pub(crate) fn restore(
         &mut self,
         digest: Digest,
         own: Option<PublicKey>,
@@ -103,41 +113,46 @@ impl Batches {
         deadline: Time,
     ) {
         if !self.held.contains_key(&digest) {
-            self.hold(digest, own.map_or(Account::Found, Account::Made));
-            self.stored(&digest, now, deadline);
+            self.hold(digest, own.map_or(QuotaAccount::Found, QuotaAccount::Made));
+            self.mark_stored(&digest, now, deadline);
         }
     }
 
-    fn hold(&mut self, digest: Digest, account: Account) {
-        self.turns += 1;
-        let held = BatchEntry::new(account, self.turns);
-        self.tables.moved(digest, None, Some(&held));
+    fn hold(&mut self, digest: Digest, account: QuotaAccount) {
+        self.arrival_counter += 1;
+        let held = BatchEntry::new(account, self.arrival_counter);
+        self.indexes.update(digest, None, Some(&held));
         self.held.insert(digest, held);
     }
 
     /// Modifies the entry of a held batch, and updates the indexes to match.
-    fn change(&mut self, digest: &Digest, change: impl FnOnce(&mut BatchEntry)) {
+    fn update_entry(&mut self, digest: &Digest, change: impl FnOnce(&mut BatchEntry)) {
         let Some(held) = self.held.get_mut(digest) else {
             return;
         };
 
         let was = *held;
         change(held);
-        self.tables.moved(*digest, Some(&was), Some(held));
+        self.indexes.update(*digest, Some(&was), Some(held));
     }
 
     /// Marks a batch as stored and starts its timeout. Returns its account, or `None` if it is no longer
     /// held.
-    pub(crate) fn stored(&mut self, digest: &Digest, now: Time, deadline: Time) -> Option<Account> {
-        self.change(digest, |held| {
+    pub(crate) fn mark_stored(
+        &mut self,
+        digest: &Digest,
+        now: Time,
+        deadline: Time,
+    ) -> Option<QuotaAccount> {
+        self.update_entry(digest, |held| {
             held.stored = true;
-            held.since = now;
+            held.stored_at = now;
             held.deadline = deadline;
         });
         let account = self.held.get(digest)?.account;
 
         // The batch may have arrived after its block was committed.
-        if let Some(sequence) = self.late.remove(digest) {
+        if let Some(sequence) = self.committed_before_stored.remove(digest) {
             self.mark_committed(digest, sequence);
         }
         Some(account)
@@ -146,13 +161,13 @@ impl Batches {
     /// Recomputes whether a batch is ready to be proposed: enough validators have it, and no proposal in the
     /// current view lists it.
     pub(crate) fn refresh_ready(&mut self, digest: &Digest, log: &Log) {
-        let Some(held) = self.held.get(digest).filter(|held| held.waits()) else {
+        let Some(held) = self.held.get(digest).filter(|held| held.is_waiting()) else {
             return;
         };
 
-        let free = self.reports.count(digest) + 1 >= self.enough && !log.lists(digest);
-        if held.free != free {
-            self.change(digest, |held| held.free = free);
+        let free = self.reports.count(digest) + 1 >= self.min_holders && !log.lists(digest);
+        if held.is_proposable != free {
+            self.update_entry(digest, |held| held.is_proposable = free);
         }
     }
 
@@ -166,25 +181,25 @@ impl Batches {
         if self
             .held
             .get(digest)
-            .is_some_and(|held| held.done.is_none())
+            .is_some_and(|held| held.done_at.is_none())
         {
             self.mark_done(digest, at);
         }
     }
 
     fn mark_done(&mut self, digest: &Digest, at: Sequence) {
-        self.change(digest, |held| held.done = Some(at));
+        self.update_entry(digest, |held| held.done_at = Some(at));
         self.reports.forget(digest);
     }
 
     /// Whether the batch is on disk.
-    pub(crate) fn has(&self, digest: &Digest) -> bool {
+    pub(crate) fn is_stored(&self, digest: &Digest) -> bool {
         self.held.get(digest).is_some_and(|h| h.stored)
     }
 
     /// Whether all batches of a proposal are on disk.
     pub(crate) fn has_all(&self, proposal: &Proposal) -> bool {
-        proposal.batches.iter().all(|digest| self.has(digest))
+        proposal.batches.iter().all(|digest| self.is_stored(digest))
     }
 
     /// Records that a peer has these batches, keeping at most `limit` reports per peer. Skips committed
@@ -193,17 +208,17 @@ impl Batches {
         let mut enough = Vec::new();
         for digest in digests {
             let held = self.held.get(digest);
-            if held.is_some_and(|held| held.done.is_some()) {
+            if held.is_some_and(|held| held.done_at.is_some()) {
                 continue;
             }
-            if self.reports.add(seat, *digest) + 1 == self.enough {
+            if self.reports.add(seat, *digest) + 1 == self.min_holders {
                 enough.push(*digest);
             }
         }
 
         for digest in self.reports.trim(seat, limit) {
-            if self.reports.count(&digest) + 1 < self.enough {
-                self.change(&digest, |held| held.free = false);
+            if self.reports.count(&digest) + 1 < self.min_holders {
+                self.update_entry(&digest, |held| held.is_proposable = false);
             }
         }
 
@@ -211,8 +226,8 @@ impl Batches {
     }
 
     /// Returns how many validators report having the batch, including this one.
-    pub(crate) fn reports(&self, digest: &Digest) -> usize {
-        self.reports.count(digest) + usize::from(self.has(digest))
+    pub(crate) fn holder_count(&self, digest: &Digest) -> usize {
+        self.reports.count(digest) + usize::from(self.is_stored(digest))
     }
 
     /// Returns the peers that report having the batch.
@@ -221,14 +236,14 @@ impl Batches {
     }
 
     /// Returns the number of batches that are ready to be proposed.
-    pub(crate) fn ready(&self) -> usize {
-        self.tables.ready.values().map(BTreeMap::len).sum()
+    pub(crate) fn ready_count(&self) -> usize {
+        self.indexes.ready.values().map(BTreeMap::len).sum()
     }
 
     /// Picks up to `limit` batches for a proposal, round-robin over the accounts. Each is stored locally,
     /// reported by enough validators, and neither proposed nor committed.
     pub(crate) fn choose(&self, limit: usize) -> Vec<Digest> {
-        let mut queues: Vec<_> = self.tables.ready.values().map(BTreeMap::values).collect();
+        let mut queues: Vec<_> = self.indexes.ready.values().map(BTreeMap::values).collect();
         let mut chosen = Vec::new();
         loop {
             let before = chosen.len();
@@ -244,11 +259,14 @@ impl Batches {
     }
 
     /// Marks the batches of a committed proposal as done.
-    pub(crate) fn committed(&mut self, proposal: &Proposal) {
+    pub(crate) fn on_committed(&mut self, proposal: &Proposal) {
         for digest in &proposal.batches {
             self.mark_committed(digest, proposal.sequence);
-            if !self.has(digest) {
-                let late = self.late.entry(*digest).or_insert(proposal.sequence);
+            if !self.is_stored(digest) {
+                let late = self
+                    .committed_before_stored
+                    .entry(*digest)
+                    .or_insert(proposal.sequence);
                 *late = (*late).min(proposal.sequence);
             }
         }
@@ -256,14 +274,14 @@ impl Batches {
 
     fn mark_committed(&mut self, digest: &Digest, at: Sequence) {
         if let Some(held) = self.held.get(digest) {
-            self.mark_done(digest, held.done.map_or(at, |done| done.max(at)));
+            self.mark_done(digest, held.done_at.map_or(at, |done| done.max(at)));
         }
     }
 
     /// Returns the batches committed at or below `up_to`.
-    pub(crate) fn over(&self, up_to: Sequence) -> Vec<Digest> {
-        self.tables
-            .over
+    pub(crate) fn committed_up_to(&self, up_to: Sequence) -> Vec<Digest> {
+        self.indexes
+            .committed
             .range(..=(up_to, u64::MAX))
             .map(|(_, digest)| *digest)
             .collect()
@@ -271,45 +289,48 @@ impl Batches {
 
     /// Forgets the batches that were committed before they were stored, up to a stable checkpoint.
     pub(crate) fn prune_late(&mut self, up_to: Sequence) {
-        self.late.retain(|_, sequence| *sequence > up_to);
+        self.committed_before_stored
+            .retain(|_, sequence| *sequence > up_to);
     }
 
     /// Returns the stored batches that were accepted over quota for a proposal.
-    pub(crate) fn lent(&self) -> Vec<Digest> {
+    pub(crate) fn over_quota(&self) -> Vec<Digest> {
         let lent = self
-            .tables
-            .open
-            .get(&Account::Lent)
+            .indexes
+            .uncommitted
+            .get(&QuotaAccount::Lent)
             .into_iter()
             .flat_map(BTreeMap::values);
-        lent.filter(|digest| self.has(digest)).copied().collect()
+        lent.filter(|digest| self.is_stored(digest))
+            .copied()
+            .collect()
     }
 
     /// Removes a batch but keeps the peers' reports, since they may still have it.
-    pub(crate) fn give_back(&mut self, digest: &Digest) {
+    pub(crate) fn evict(&mut self, digest: &Digest) {
         if let Some(held) = self.held.remove(digest) {
-            self.tables.moved(*digest, Some(&held), None);
+            self.indexes.update(*digest, Some(&held), None);
         }
     }
 
     /// Removes a batch and the peers' reports of it.
     pub(crate) fn remove(&mut self, digest: &Digest) {
-        self.give_back(digest);
+        self.evict(digest);
         self.reports.forget(digest);
     }
 
     /// Makes the next fetch ask a single peer. Called when no batch is missing, or a missing one arrives.
-    pub(crate) fn reset_tries(&mut self) {
-        self.tries = 0;
+    pub(crate) fn reset_failed_fetch_rounds(&mut self) {
+        self.failed_fetch_rounds = 0;
     }
 
     /// Starts a fetch round. Returns the number of consecutive fruitless rounds before it, and the round
     /// number. The round number rotates the peer asked, so that an unresponsive peer is skipped even while
     /// other batches arrive.
     pub(crate) fn next_fetch_round(&mut self) -> (u32, usize) {
-        let before = (self.tries, self.rounds);
-        self.tries = self.tries.saturating_add(1);
-        self.rounds = self.rounds.wrapping_add(1);
+        let before = (self.failed_fetch_rounds, self.fetch_rounds);
+        self.failed_fetch_rounds = self.failed_fetch_rounds.saturating_add(1);
+        self.fetch_rounds = self.fetch_rounds.wrapping_add(1);
         before
     }
 
@@ -317,45 +338,45 @@ impl Batches {
     pub(crate) fn waiting(&self) -> impl Iterator<Item = &Digest> {
         self.held
             .iter()
-            .filter(|(_, held)| held.waits())
+            .filter(|(_, held)| held.is_waiting())
             .map(|(digest, _)| digest)
     }
 
-    /// Returns up to `most` overdue batches, round-robin over the accounts and oldest first, and moves their
+    /// Returns up to `limit` overdue batches, round-robin over the accounts and oldest first, and moves their
     /// deadline to `next`.
     ///
     /// The flag is true if a batch was the oldest in its account at this timeout and the previous one. A busy
     /// primary is not at fault for a batch that has others ahead of it.
-    pub(crate) fn overdue(&mut self, now: Time, next: Time, most: usize) -> Vec<(Digest, bool)> {
+    pub(crate) fn overdue(&mut self, now: Time, next: Time, limit: usize) -> Vec<(Digest, bool)> {
         if self.deadline().is_none_or(|first| first > now) {
             return Vec::new();
         }
 
         let mut overdue = Vec::new();
-        for open in self.tables.open.values() {
+        for open in self.indexes.uncommitted.values() {
             let waiting = open
                 .values()
                 .filter_map(|digest| Some((digest, self.held.get(digest)?)));
-            let waiting = waiting.filter(|(_, held)| held.waits()).enumerate();
+            let waiting = waiting.filter(|(_, held)| held.is_waiting()).enumerate();
             let late = waiting
                 .filter(|(_, (_, held))| held.deadline <= now)
                 .enumerate();
-            overdue.extend(
-                late.map(|(turn, (place, (digest, held)))| (turn, held.since, *digest, place == 0)),
-            );
+            overdue.extend(late.map(|(turn, (place, (digest, held)))| {
+                (turn, held.stored_at, *digest, place == 0)
+            }));
         }
 
         overdue.sort_unstable();
-        overdue.truncate(most);
+        overdue.truncate(limit);
 
         let mut passed_over = Vec::with_capacity(overdue.len());
         for (_, _, digest, first) in overdue {
-            self.change(&digest, |held| {
-                passed_over.push((digest, first && held.waiting == Waiting::First));
+            self.update_entry(&digest, |held| {
+                passed_over.push((digest, first && held.waiting == TimeoutStage::First));
                 held.waiting = if first {
-                    Waiting::First
+                    TimeoutStage::First
                 } else {
-                    Waiting::Forwarded
+                    TimeoutStage::Forwarded
                 };
                 held.deadline = next;
             });
@@ -365,11 +386,11 @@ impl Batches {
 
     /// Discards all reports, because validator indexes change with the epoch, and sets the new threshold.
     pub(crate) fn new_epoch(&mut self, enough: usize) {
-        self.enough = enough;
+        self.min_holders = enough;
         self.reports.clear();
 
         let ready: Vec<Digest> = self
-            .tables
+            .indexes
             .ready
             .values()
             .flat_map(BTreeMap::values)
@@ -377,15 +398,15 @@ impl Batches {
             .collect();
         ready
             .iter()
-            .for_each(|digest| self.change(digest, |held| held.free = false));
+            .for_each(|digest| self.update_entry(digest, |held| held.is_proposable = false));
     }
 
     /// Restarts the timeout of every waiting batch for a new primary.
     pub(crate) fn restart_timeouts(&mut self, deadline: Time) {
-        let waiting: Vec<Digest> = self.tables.due.values().copied().collect();
+        let waiting: Vec<Digest> = self.indexes.by_deadline.values().copied().collect();
         for digest in waiting {
-            self.change(&digest, |held| {
-                held.waiting = Waiting::Fresh;
+            self.update_entry(&digest, |held| {
+                held.waiting = TimeoutStage::Fresh;
                 held.deadline = deadline;
             });
         }
@@ -393,25 +414,30 @@ impl Batches {
 
     /// Returns the earliest deadline of a waiting batch.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        self.tables
-            .due
+        self.indexes
+            .by_deadline
             .first_key_value()
             .map(|((deadline, _), _)| *deadline)
     }
 
     /// Returns the total number of entries, to check the memory bound.
     pub(crate) fn size(&self) -> usize {
-        let open: usize = self.tables.open.values().map(|open| open.len() + 1).sum();
-        self.held.len() + self.late.len() + open + self.reports.size()
+        let open: usize = self
+            .indexes
+            .uncommitted
+            .values()
+            .map(|open| open.len() + 1)
+            .sum();
+        self.held.len() + self.committed_before_stored.len() + open + self.reports.size()
     }
 
     /// Returns the number of uncommitted batches charged to a peer's accounts.
     #[cfg(feature = "testing")]
     pub(crate) fn held_for(&self, key: &PublicKey) -> usize {
-        let accounts = [Account::Made(*key), Account::Forwarded(*key)];
+        let accounts = [QuotaAccount::Made(*key), QuotaAccount::Forwarded(*key)];
         accounts
             .iter()
-            .filter_map(|account| self.tables.open.get(account))
+            .filter_map(|account| self.indexes.uncommitted.get(account))
             .map(BTreeMap::len)
             .sum()
     }
@@ -419,24 +445,34 @@ impl Batches {
     /// Returns the number of batches that this validator is recorded as having reported.
     #[cfg(feature = "testing")]
     pub(crate) fn reported_by(&self, seat: Seat) -> usize {
-        self.reports.of(seat)
+        self.reports.count_from(seat)
     }
 
     /// Checks that the indexes match a full recomputation.
     #[cfg(feature = "testing")]
-    pub(crate) fn recount(&self, is_taken: impl Fn(&Digest) -> bool) -> Result<(), String> {
-        let mut tables = Tables::default();
+    pub(crate) fn check_indexes(
+        &self,
+        is_proposed: impl Fn(&Digest) -> bool,
+    ) -> Result<(), String> {
+        let mut tables = BatchIndexes::default();
         for (digest, held) in &self.held {
-            let free = self.reports.count(digest) + 1 >= self.enough && !is_taken(digest);
-            tables.moved(*digest, None, Some(&BatchEntry { free, ..*held }));
+            let free = self.reports.count(digest) + 1 >= self.min_holders && !is_proposed(digest);
+            tables.update(
+                *digest,
+                None,
+                Some(&BatchEntry {
+                    is_proposable: free,
+                    ..*held
+                }),
+            );
         }
 
-        if tables == self.tables {
-            return self.reports.recount();
+        if tables == self.indexes {
+            return self.reports.check_indexes();
         }
         Err(format!(
             "the batch indexes are {:?}, but should be {tables:?}",
-            self.tables
+            self.indexes
         ))
     }
 }

@@ -81,8 +81,8 @@ impl Checkpoints {
     ) -> Option<Certificate> {
         let all: Vec<SignedVote> = self.votes.get(&sequence)?.values().copied().collect();
         all.iter().find_map(|vote| {
-            let alike = all.iter().filter(|other| other.vote == vote.vote).count();
-            if alike >= quorum {
+            let matching = all.iter().filter(|other| other.vote == vote.vote).count();
+            if matching >= quorum {
                 Certificate::gather(quorum, size, vote.vote, &all)
             } else {
                 None
@@ -141,7 +141,7 @@ impl Checkpoints {
     }
 
     /// Discards the votes and state digests at or below a stable checkpoint.
-    pub(crate) fn forget(&mut self, stable: Sequence) {
+    pub(crate) fn prune(&mut self, stable: Sequence) {
         self.votes = self.votes.split_off(&stable.next());
         self.requested = self.requested.split_off(&stable.next());
         self.states = self.states.split_off(&stable.next());
@@ -154,7 +154,7 @@ impl Checkpoints {
 
     /// Records that a quorum certified a state that differs from the local one. Returns true on the first
     /// call.
-    pub(crate) fn diverge(&mut self) -> bool {
+    pub(crate) fn mark_diverged(&mut self) -> bool {
         !std::mem::replace(&mut self.diverged, true)
     }
 

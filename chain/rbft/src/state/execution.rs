@@ -7,7 +7,7 @@ use crate::ids::Sequence;
 #[derive(Debug)]
 pub(crate) struct Execution {
     executed: Sequence,
-    handed_out: Sequence,
+    dispatched: Sequence,
 }
 
 impl Execution {
@@ -15,7 +15,7 @@ impl Execution {
     pub(crate) fn new(executed: Sequence) -> Self {
         Self {
             executed,
-            handed_out: executed,
+            dispatched: executed,
         }
     }
 
@@ -25,23 +25,23 @@ impl Execution {
     }
 
     /// Returns the last sequence dispatched for execution.
-    pub(crate) fn handed_out(&self) -> Sequence {
-        self.handed_out
+    pub(crate) fn dispatched(&self) -> Sequence {
+        self.dispatched
     }
 
     /// Whether a block is being executed.
     pub(crate) fn is_busy(&self) -> bool {
-        self.handed_out > self.executed
+        self.dispatched > self.executed
     }
 
     /// Records that the next block was dispatched.
-    pub(crate) fn hand_out(&mut self) {
-        self.handed_out = self.handed_out.next();
+    pub(crate) fn dispatch_next(&mut self) {
+        self.dispatched = self.dispatched.next();
     }
 
     /// Records that the state has reached `sequence`, by execution or by state transfer.
     pub(crate) fn reach(&mut self, sequence: Sequence) {
         self.executed = sequence;
-        self.handed_out = self.handed_out.max(sequence);
+        self.dispatched = self.dispatched.max(sequence);
     }
 }

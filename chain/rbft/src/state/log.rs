@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Digest, Seat, Sequence};
-use crate::listed::Listed;
+use crate::listed::BatchIndex;
 use crate::proposal::Proposal;
 use crate::vote::{SignedVote, VoteKind};
 
@@ -26,7 +26,7 @@ pub(crate) struct Slot {
 pub(crate) struct Log {
     slots: BTreeMap<Sequence, Slot>,
     /// Index from each batch to the sequences whose proposals list it.
-    listed: Listed,
+    listed: BatchIndex,
     /// Sequences that have changed and may be able to advance.
     touched: BTreeSet<Sequence>,
 }
@@ -115,7 +115,7 @@ impl Log {
 
     /// Queues the sequences that list a newly stored batch, since they may have been waiting for it.
     pub(crate) fn on_batch_stored(&mut self, digest: &Digest) {
-        self.touched.extend(self.listed.at(digest));
+        self.touched.extend(self.listed.sequences_of(digest));
     }
 
     /// Queues every sequence for processing.
@@ -131,20 +131,20 @@ impl Log {
 
     /// Checks that the batch index matches a full recomputation.
     #[cfg(feature = "testing")]
-    pub(crate) fn recount(&self) -> bool {
-        let mut listed = Listed::default();
+    pub(crate) fn is_index_consistent(&self) -> bool {
+        let mut listed = BatchIndex::default();
         self.proposals()
             .for_each(|proposal| listed.add(proposal, proposal.sequence));
         listed == self.listed
     }
 
     /// Removes and returns the sequences that have changed since the last call.
-    pub(crate) fn touched(&mut self) -> BTreeSet<Sequence> {
+    pub(crate) fn take_touched(&mut self) -> BTreeSet<Sequence> {
         std::mem::take(&mut self.touched)
     }
 
     /// Removes the slots at or below `up_to`, and returns the batches that they listed.
-    pub(crate) fn forget(&mut self, up_to: Sequence) -> Vec<Digest> {
+    pub(crate) fn prune(&mut self, up_to: Sequence) -> Vec<Digest> {
         let mut freed = Vec::new();
         while let Some(first) = self.slots.first_entry()
             && *first.key() <= up_to

@@ -121,7 +121,7 @@ impl Member {
     }
 
     #[cfg(feature = "testing")]
-    pub(crate) fn plant(&mut self, bug: Option<crate::bug::Bug>) {
+    pub(crate) fn inject_bug(&mut self, bug: Option<crate::bug::Bug>) {
         self.bug = bug;
     }
 
@@ -131,7 +131,7 @@ impl Member {
     }
 
     /// Applies a record without persisting it. Used only by an injected bug.
-    pub(crate) fn remember(&mut self, record: &Record) {
+    pub(crate) fn apply_without_persisting(&mut self, record: &Record) {
         self.durable.apply(record);
     }
 

@@ -9,7 +9,7 @@ use crate::signature::PublicKey;
 
 /// A step of recovery.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub(crate) enum RecoveryStep {
     /// Asking the peers for the current view.
     Negotiating {
         nonce: Nonce,
@@ -29,14 +29,14 @@ pub(crate) enum Step {
 /// A replica's recovery state.
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
-    step: Option<Step>,
+    step: Option<RecoveryStep>,
     /// Seed for nonces. It is never sent.
     secret: Nonce,
-    nonces: u64,
+    nonce_counter: u64,
     /// Validators that have sent a message from a later epoch.
-    later: BTreeSet<Seat>,
+    later_epoch_seats: BTreeSet<Seat>,
     /// Whether the peers have been asked about a gap since the last executed block.
-    has_looked: bool,
+    has_queried_gap: bool,
 }
 
 impl Recovery {
@@ -47,12 +47,12 @@ impl Recovery {
 
     /// Returns a new nonce that peers cannot predict.
     pub(crate) fn nonce(&mut self) -> Nonce {
-        self.nonces += 1;
+        self.nonce_counter += 1;
 
         let mut hasher = blake3::Hasher::new();
         hasher.update(b"wmall.rbftnonce1");
         hasher.update(&self.secret.0.to_le_bytes());
-        hasher.update(&self.nonces.to_le_bytes());
+        hasher.update(&self.nonce_counter.to_le_bytes());
         let hash = hasher.finalize();
         Nonce(
             hash.as_bytes()
@@ -62,15 +62,15 @@ impl Recovery {
     }
 
     /// Returns the current step, if recovery is in progress.
-    pub(crate) fn step(&self) -> Option<&Step> {
+    pub(crate) fn step(&self) -> Option<&RecoveryStep> {
         self.step.as_ref()
     }
 
-    pub(crate) fn step_mut(&mut self) -> Option<&mut Step> {
+    pub(crate) fn step_mut(&mut self) -> Option<&mut RecoveryStep> {
         self.step.as_mut()
     }
 
-    pub(crate) fn turn_to(&mut self, step: Step) {
+    pub(crate) fn set_step(&mut self, step: RecoveryStep) {
         self.step = Some(step);
     }
 
@@ -82,7 +82,7 @@ impl Recovery {
     pub(crate) fn is_starting_up(&self) -> bool {
         matches!(
             self.step,
-            Some(Step::Negotiating { .. } | Step::Locating { first: true, .. })
+            Some(RecoveryStep::Negotiating { .. } | RecoveryStep::Locating { first: true, .. })
         )
     }
 
@@ -90,18 +90,19 @@ impl Recovery {
     pub(crate) fn is_asking(&self) -> bool {
         matches!(
             self.step,
-            Some(Step::Negotiating { .. } | Step::Locating { .. })
+            Some(RecoveryStep::Negotiating { .. } | RecoveryStep::Locating { .. })
         )
     }
 
     /// Whether the replica is waiting for a state transfer to `sequence` or later.
     pub(crate) fn awaits(&self, sequence: Sequence) -> bool {
-        matches!(&self.step, Some(Step::Updating { sequence: wanted }) if *wanted >= sequence)
+        matches!(&self.step, Some(RecoveryStep::Updating { sequence: wanted }) if *wanted >= sequence)
     }
 
     /// Ends the wait for a state transfer if `sequence` has reached its target.
     pub(crate) fn on_reached(&mut self, sequence: Sequence) {
-        if matches!(&self.step, Some(Step::Updating { sequence: wanted }) if *wanted <= sequence) {
+        if matches!(&self.step, Some(RecoveryStep::Updating { sequence: wanted }) if *wanted <= sequence)
+        {
             self.step = None;
         }
     }
@@ -109,22 +110,22 @@ impl Recovery {
     /// Records that a validator sent a message from a later epoch. Returns true, and resets the
     /// count, if more than `faulty` validators have done so and no recovery request is pending.
     pub(crate) fn is_behind(&mut self, seat: Seat, faulty: usize) -> bool {
-        self.later.insert(seat);
-        let is_behind = !self.is_asking() && self.later.len() > faulty;
+        self.later_epoch_seats.insert(seat);
+        let is_behind = !self.is_asking() && self.later_epoch_seats.len() > faulty;
         if is_behind {
-            self.later.clear();
+            self.later_epoch_seats.clear();
         }
         is_behind
     }
 
     /// Records that the peers are being asked about a gap. Returns false if they were already asked since the
     /// last executed block.
-    pub(crate) fn look(&mut self) -> bool {
-        !std::mem::replace(&mut self.has_looked, true)
+    pub(crate) fn try_start_gap_query(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_queried_gap, true)
     }
 
     /// Allows the peers to be asked about a gap again, after a block was executed.
     pub(crate) fn on_progress(&mut self) {
-        self.has_looked = false;
+        self.has_queried_gap = false;
     }
 }

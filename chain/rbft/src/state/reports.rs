@@ -11,42 +11,42 @@ use crate::ids::{Digest, Seat};
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
     /// For each batch, the peers that reported it, with each report's serial number.
-    of_batch: BTreeMap<Digest, BTreeMap<Seat, u64>>,
+    by_batch: BTreeMap<Digest, BTreeMap<Seat, u64>>,
     /// For each peer, the batches that it reported, by serial number.
-    of_seat: BTreeMap<Seat, BTreeMap<u64, Digest>>,
+    by_seat: BTreeMap<Seat, BTreeMap<u64, Digest>>,
     /// Serial number of the latest report.
-    count: u64,
+    last_serial: u64,
 }
 
 impl Reports {
     /// Records that a peer has a batch. A repeated report becomes the most recent one. Returns how many peers
     /// have the batch.
     pub(crate) fn add(&mut self, seat: Seat, digest: Digest) -> usize {
-        self.count += 1;
-        let own = self.of_seat.entry(seat).or_default();
-        let seats = self.of_batch.entry(digest).or_default();
-        if let Some(before) = seats.insert(seat, self.count) {
+        self.last_serial += 1;
+        let own = self.by_seat.entry(seat).or_default();
+        let seats = self.by_batch.entry(digest).or_default();
+        if let Some(before) = seats.insert(seat, self.last_serial) {
             own.remove(&before);
         }
 
-        own.insert(self.count, digest);
+        own.insert(self.last_serial, digest);
         seats.len()
     }
 
     /// Evicts a peer's oldest reports until `limit` remain. Returns the batches whose reports were evicted.
     pub(crate) fn trim(&mut self, seat: Seat, limit: usize) -> Vec<Digest> {
-        let Some(own) = self.of_seat.get_mut(&seat) else {
+        let Some(own) = self.by_seat.get_mut(&seat) else {
             return Vec::new();
         };
-        let many = own.len().saturating_sub(limit);
+        let excess = own.len().saturating_sub(limit);
         let oldest = std::iter::from_fn(|| own.pop_first());
-        let oldest: Vec<Digest> = oldest.take(many).map(|(_, digest)| digest).collect();
+        let oldest: Vec<Digest> = oldest.take(excess).map(|(_, digest)| digest).collect();
 
         for digest in &oldest {
-            if let Some(seats) = self.of_batch.get_mut(digest) {
+            if let Some(seats) = self.by_batch.get_mut(digest) {
                 seats.remove(&seat);
                 if seats.is_empty() {
-                    self.of_batch.remove(digest);
+                    self.by_batch.remove(digest);
                 }
             }
         }
@@ -56,8 +56,8 @@ impl Reports {
 
     /// Removes all reports of a batch.
     pub(crate) fn forget(&mut self, digest: &Digest) {
-        for (seat, order) in self.of_batch.remove(digest).unwrap_or_default() {
-            if let Some(own) = self.of_seat.get_mut(&seat) {
+        for (seat, order) in self.by_batch.remove(digest).unwrap_or_default() {
+            if let Some(own) = self.by_seat.get_mut(&seat) {
                 own.remove(&order);
             }
         }
@@ -65,12 +65,12 @@ impl Reports {
 
     /// Returns how many peers have reported the batch.
     pub(crate) fn count(&self, digest: &Digest) -> usize {
-        self.of_batch.get(digest).map_or(0, BTreeMap::len)
+        self.by_batch.get(digest).map_or(0, BTreeMap::len)
     }
 
     /// Returns the peers that have reported the batch.
     pub(crate) fn seats(&self, digest: &Digest) -> impl Iterator<Item = Seat> + '_ {
-        self.of_batch
+        self.by_batch
             .get(digest)
             .into_iter()
             .flat_map(BTreeMap::keys)
@@ -79,31 +79,31 @@ impl Reports {
 
     /// Removes all reports.
     pub(crate) fn clear(&mut self) {
-        self.of_batch.clear();
-        self.of_seat.clear();
+        self.by_batch.clear();
+        self.by_seat.clear();
     }
 
     /// Returns the number of entries, to check the memory bound.
     pub(crate) fn size(&self) -> usize {
-        let all: usize = self.of_seat.values().map(BTreeMap::len).sum();
-        all.max(self.of_batch.len())
+        let all: usize = self.by_seat.values().map(BTreeMap::len).sum();
+        all.max(self.by_batch.len())
     }
 
     /// Returns the number of reports kept for a peer.
     #[cfg(feature = "testing")]
-    pub(crate) fn of(&self, seat: Seat) -> usize {
-        self.of_seat.get(&seat).map_or(0, BTreeMap::len)
+    pub(crate) fn count_from(&self, seat: Seat) -> usize {
+        self.by_seat.get(&seat).map_or(0, BTreeMap::len)
     }
 
     /// Checks that the two indexes agree.
     #[cfg(feature = "testing")]
-    pub(crate) fn recount(&self) -> Result<(), String> {
-        let by_batch = self.of_batch.iter().flat_map(|(digest, seats)| {
+    pub(crate) fn check_indexes(&self) -> Result<(), String> {
+        let by_batch = self.by_batch.iter().flat_map(|(digest, seats)| {
             seats
                 .iter()
                 .map(move |(seat, order)| (*seat, *order, *digest))
         });
-        let by_seat = self.of_seat.iter().flat_map(|(seat, own)| {
+        let by_seat = self.by_seat.iter().flat_map(|(seat, own)| {
             own.iter()
                 .map(move |(order, digest)| (*seat, *order, *digest))
         });

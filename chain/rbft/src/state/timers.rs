@@ -28,7 +28,7 @@ impl Timer {
     }
 
     /// Sets the deadline to `at`, unless an earlier one is set.
-    pub(crate) fn set_by(&mut self, at: Time) {
+    pub(crate) fn set_no_later_than(&mut self, at: Time) {
         self.0 = Some(self.0.map_or(at, |known| known.min(at)));
     }
 
@@ -55,7 +55,7 @@ pub(crate) struct Timers {
     /// Deadline for executing the next block, if one is expected.
     pub(crate) progress: Timer,
     /// When to ask the peers for their checkpoints, unless a block is executed first.
-    pub(crate) look: Timer,
+    pub(crate) checkpoint_query: Timer,
     /// When to repeat the request to rejoin.
     pub(crate) rejoin: Timer,
 }
@@ -70,7 +70,7 @@ impl Timers {
             fetch: due,
             forward: due,
             progress,
-            look: due,
+            checkpoint_query: due,
             rejoin: due,
         }
     }

@@ -30,21 +30,21 @@ pub(crate) enum Phase {
 
 /// The view that a replica is in or is changing to.
 #[derive(Debug)]
-pub(crate) struct PresentView {
+pub(crate) struct CurrentView {
     phase: Phase,
     changes: ViewChanges,
     /// The sequence after which the view's proposals start.
     begun_at: Sequence,
     /// Number of times that the view timeout is doubled. Rises with each view change, and falls
     /// with progress.
-    failed: u32,
+    timeout_doublings: u32,
     /// When the first `ViewChange` for a later view arrived while this view was active.
-    wished_away: Option<Time>,
+    change_requested_at: Option<Time>,
     /// Number of minority view changes joined recently, and the time of the last one.
-    followed: (u32, Time),
+    minority_joins: (u32, Time),
 }
 
-impl PresentView {
+impl CurrentView {
     /// Restores the view from durable state. The view has no votes at or below `begun_at`.
     pub(crate) fn new(view: View, is_active: bool, begun_at: Sequence) -> Self {
         let phase = if is_active {
@@ -60,9 +60,9 @@ impl PresentView {
             phase,
             changes: ViewChanges::new(view),
             begun_at,
-            failed,
-            wished_away,
-            followed,
+            timeout_doublings: failed,
+            change_requested_at: wished_away,
+            minority_joins: followed,
         }
     }
 
@@ -77,7 +77,9 @@ impl PresentView {
 
     /// Returns the time that a view has to make progress, in milliseconds. It doubles with each failed view.
     pub(crate) fn timeout(&self, config: &Config) -> u64 {
-        let doubled = config.request_timeout_ms.checked_shl(self.failed.min(32));
+        let doubled = config
+            .request_timeout_ms
+            .checked_shl(self.timeout_doublings.min(32));
         doubled.unwrap_or(u64::MAX).min(config.max_timeout_ms)
     }
 
@@ -106,27 +108,27 @@ impl PresentView {
     /// Starts the patience timer on the first `ViewChange` that arrives while the view is active.
     pub(crate) fn start_patience_timer(&mut self, now: Time) {
         if self.is_active() {
-            self.wished_away.get_or_insert(now);
+            self.change_requested_at.get_or_insert(now);
         }
     }
 
     /// Whether a minority has been requesting a later view for so long that this replica should join it.
     pub(crate) fn has_patience_ended(&self, config: &Config, now: Time) -> bool {
-        let patience = PATIENCE << self.followed_lately(config, now);
+        let patience = PATIENCE << self.recent_minority_joins(config, now);
         let patience = config.request_timeout_ms.saturating_mul(patience);
-        self.wished_away
+        self.change_requested_at
             .is_some_and(|since| since.plus(patience) <= now)
     }
 
-    fn followed_lately(&self, config: &Config, now: Time) -> u32 {
-        let (count, last) = self.followed;
-        let forgotten = last.plus(
+    fn recent_minority_joins(&self, config: &Config, now: Time) -> u32 {
+        let (count, last) = self.minority_joins;
+        let reset_at = last.plus(
             config
                 .request_timeout_ms
                 .saturating_mul(PATIENCE_RESET_AFTER),
         );
 
-        if forgotten <= now {
+        if reset_at <= now {
             0
         } else {
             count.min(MAX_PATIENCE_DOUBLINGS)
@@ -135,19 +137,25 @@ impl PresentView {
 
     /// Records that this replica joined a minority view change, which doubles its patience.
     pub(crate) fn record_minority_join(&mut self, config: &Config, now: Time) {
-        self.followed = (self.followed_lately(config, now).saturating_add(1), now);
+        self.minority_joins = (
+            self.recent_minority_joins(config, now).saturating_add(1),
+            now,
+        );
     }
 
     /// Starts a view change to `view`, and doubles the timeout because the previous view failed.
-    pub(crate) fn turn_to(&mut self, view: View) {
+    pub(crate) fn start_view_change(&mut self, view: View) {
         self.phase = Phase::Changing { deadline: None };
-        self.wished_away = None;
-        self.changes.turn_to(view);
-        self.failed = self.failed.saturating_add(1).min(MAX_TIMEOUT_DOUBLINGS);
+        self.change_requested_at = None;
+        self.changes.set_pending_view(view);
+        self.timeout_doublings = self
+            .timeout_doublings
+            .saturating_add(1)
+            .min(MAX_TIMEOUT_DOUBLINGS);
     }
 
     /// Starts the view-change timer, once a quorum has requested the view.
-    pub(crate) fn must_begin_by(&mut self, deadline: Time) {
+    pub(crate) fn set_new_view_deadline(&mut self, deadline: Time) {
         self.phase = Phase::Changing {
             deadline: Some(deadline),
         };
@@ -156,10 +164,10 @@ impl PresentView {
     /// Marks the view as active. Doubles the timeout at least once, like the replicas that took part in the
     /// view change. Otherwise a replica that missed the view change would time out alone.
     pub(crate) fn begin(&mut self, view: View) {
-        self.failed = self.failed.max(1);
+        self.timeout_doublings = self.timeout_doublings.max(1);
         self.phase = Phase::Active;
-        self.wished_away = None;
-        self.changes.begun(view);
+        self.change_requested_at = None;
+        self.changes.on_view_started(view);
     }
 
     /// Sets the sequence after which the view's proposals start.
@@ -170,7 +178,7 @@ impl PresentView {
     /// Resets to view 0 of a new epoch.
     pub(crate) fn begin_epoch(&mut self, base: Sequence) {
         *self = Self {
-            followed: self.followed,
+            minority_joins: self.minority_joins,
             ..Self::new(View(0), true, base)
         };
     }
@@ -178,6 +186,6 @@ impl PresentView {
     /// Undoes one doubling of the timeout after a block was executed. It is not reset fully, because on slow
     /// machines the next block may again take longer than the initial timeout.
     pub(crate) fn on_progress(&mut self) {
-        self.failed = self.failed.saturating_sub(1);
+        self.timeout_doublings = self.timeout_doublings.saturating_sub(1);
     }
 }

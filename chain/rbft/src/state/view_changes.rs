@@ -11,49 +11,49 @@ use crate::message::ViewChange;
 /// The latest `ViewChange` from each validator.
 #[derive(Debug)]
 pub(crate) struct ViewChanges {
-    of: BTreeMap<Seat, ViewChange>,
+    by_seat: BTreeMap<Seat, ViewChange>,
     /// The view that this replica is changing to.
     view: View,
     /// Digests of the batches that the `ViewChange` messages for `view` list as prepared. May include some
     /// from messages that were since replaced.
-    brings: BTreeSet<Digest>,
+    prepared_batches: BTreeSet<Digest>,
 }
 
 impl ViewChanges {
     /// Creates an empty collection for `view`.
     pub(crate) fn new(view: View) -> Self {
         Self {
-            of: BTreeMap::new(),
+            by_seat: BTreeMap::new(),
             view,
-            brings: BTreeSet::new(),
+            prepared_batches: BTreeSet::new(),
         }
     }
 
     pub(crate) fn get(&self, seat: Seat) -> Option<&ViewChange> {
-        self.of.get(&seat)
+        self.by_seat.get(&seat)
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &ViewChange> {
-        self.of.values()
+        self.by_seat.values()
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.of.len()
+        self.by_seat.len()
     }
 
     /// Adds a `ViewChange`, replacing the previous one from the same validator.
     pub(crate) fn insert(&mut self, change: ViewChange) {
         if change.view == self.view {
-            self.brings.extend(batches(&change));
+            self.prepared_batches.extend(batches(&change));
         }
-        self.of.insert(change.seat, change);
+        self.by_seat.insert(change.seat, change);
     }
 
     /// Sets the pending view, and rebuilds the batch index for it.
-    pub(crate) fn turn_to(&mut self, view: View) {
+    pub(crate) fn set_pending_view(&mut self, view: View) {
         self.view = view;
-        self.brings = self
-            .of
+        self.prepared_batches = self
+            .by_seat
             .values()
             .filter(|change| change.view == view)
             .flat_map(batches)
@@ -61,14 +61,14 @@ impl ViewChanges {
     }
 
     /// Discards the messages for `view` and earlier views, once it has started.
-    pub(crate) fn begun(&mut self, view: View) {
-        self.of.retain(|_, change| change.view > view);
-        self.brings.clear();
+    pub(crate) fn on_view_started(&mut self, view: View) {
+        self.by_seat.retain(|_, change| change.view > view);
+        self.prepared_batches.clear();
     }
 
     /// Whether the pending view may propose the batch again.
     pub(crate) fn lists_batch(&self, batch: &Digest) -> bool {
-        self.brings.contains(batch)
+        self.prepared_batches.contains(batch)
     }
 }
 

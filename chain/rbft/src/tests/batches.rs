@@ -2,11 +2,11 @@
 
 use crate::ids::{Digest, Epoch, Seat, Sequence, Time};
 use crate::proposal::Proposal;
-use crate::state::batch_entry::Account;
-use crate::state::batches::{Batches, Offered};
+use crate::state::batch_entry::QuotaAccount;
+use crate::state::batches::{Batches, OfferOutcome};
 
 #[test]
-fn a_batch_is_held_on_the_account_of_who_sent_it() {
+fn batch_is_charged_to_its_sender() {
     let a = [1; 32];
     let b = [2; 32];
     let mut batches = Batches::new(2);
@@ -14,28 +14,49 @@ fn a_batch_is_held_on_the_account_of_who_sent_it() {
     let offer = |batches: &mut Batches, n, account| batches.offer(digest(n), account, 2);
 
     // Batches that `b` forwards for `a` do not count against the quota of `a`.
-    assert_eq!(offer(&mut batches, 0, Account::Forwarded(b)), Offered::New);
-    assert_eq!(offer(&mut batches, 1, Account::Forwarded(b)), Offered::New);
-    assert_eq!(offer(&mut batches, 2, Account::Forwarded(b)), Offered::Full);
-    assert_eq!(offer(&mut batches, 3, Account::Made(a)), Offered::New);
-    assert_eq!(offer(&mut batches, 4, Account::Made(b)), Offered::New);
+    assert_eq!(
+        offer(&mut batches, 0, QuotaAccount::Forwarded(b)),
+        OfferOutcome::New
+    );
+    assert_eq!(
+        offer(&mut batches, 1, QuotaAccount::Forwarded(b)),
+        OfferOutcome::New
+    );
+    assert_eq!(
+        offer(&mut batches, 2, QuotaAccount::Forwarded(b)),
+        OfferOutcome::Full
+    );
+    assert_eq!(
+        offer(&mut batches, 3, QuotaAccount::Made(a)),
+        OfferOutcome::New
+    );
+    assert_eq!(
+        offer(&mut batches, 4, QuotaAccount::Made(b)),
+        OfferOutcome::New
+    );
 
     // A proposed batch is accepted over quota, and kept until the view ends.
-    batches.lend(digest(2));
-    assert_eq!(batches.lent(), [], "it is not on disk");
-    batches.stored(&digest(2), Time(0), Time(1));
-    assert_eq!(batches.lent(), [digest(2)]);
-    batches.give_back(&digest(2));
+    batches.accept_over_quota(digest(2));
+    assert_eq!(batches.over_quota(), [], "it is not on disk");
+    batches.mark_stored(&digest(2), Time(0), Time(1));
+    assert_eq!(batches.over_quota(), [digest(2)]);
+    batches.evict(&digest(2));
 
     // A committed batch frees its quota.
     batches.mark_executed(&digest(0), Sequence(1));
-    assert_eq!(offer(&mut batches, 2, Account::Forwarded(b)), Offered::New);
+    assert_eq!(
+        offer(&mut batches, 2, QuotaAccount::Forwarded(b)),
+        OfferOutcome::New
+    );
 
     // A batch accepted only for a proposal stays once it is charged to a validator's account.
-    batches.lend(digest(5));
-    batches.stored(&digest(5), Time(0), Time(1));
-    assert_eq!(offer(&mut batches, 5, Account::Made(a)), Offered::Known);
-    assert_eq!(batches.lent(), []);
+    batches.accept_over_quota(digest(5));
+    batches.mark_stored(&digest(5), Time(0), Time(1));
+    assert_eq!(
+        offer(&mut batches, 5, QuotaAccount::Made(a)),
+        OfferOutcome::Known
+    );
+    assert_eq!(batches.over_quota(), []);
 }
 
 /// The primary serves the accounts round-robin, so it is not at fault for a batch that has others ahead of it
@@ -48,10 +69,10 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
     let digest = |n: u8| Digest([n; 32]);
     for (n, account) in [(0, a), (1, a), (2, a), (3, b)] {
         assert_eq!(
-            batches.offer(digest(n), Account::Made(account), 9),
-            Offered::New
+            batches.offer(digest(n), QuotaAccount::Made(account), 9),
+            OfferOutcome::New
         );
-        batches.stored(&digest(n), Time(0), Time(10));
+        batches.mark_stored(&digest(n), Time(0), Time(10));
     }
 
     let overdue = |batches: &mut Batches, now: u64, most: usize| -> Vec<(u8, bool)> {
@@ -91,13 +112,16 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
 
 /// Only the most recent reports are kept, and only for uncommitted batches.
 #[test]
-fn what_is_committed_takes_no_room_among_the_reports() {
+fn old_and_committed_batch_reports_are_dropped() {
     let mut batches = Batches::new(2);
     let digest = |n: u8| Digest([n; 32]);
-    assert_eq!(batches.offer(digest(0), Account::Found, 9), Offered::New);
+    assert_eq!(
+        batches.offer(digest(0), QuotaAccount::Found, 9),
+        OfferOutcome::New
+    );
 
     batches.report(Seat(1), &[0, 1, 2].map(digest), 2);
-    let known = |batches: &Batches| [0, 1, 2, 3].map(|n| batches.reports(&digest(n)));
+    let known = |batches: &Batches| [0, 1, 2, 3].map(|n| batches.holder_count(&digest(n)));
     assert_eq!(known(&batches), [0, 1, 1, 0], "the oldest is gone");
 
     batches.report(Seat(1), &[1, 3].map(digest), 2);
@@ -112,7 +136,7 @@ fn what_is_committed_takes_no_room_among_the_reports() {
     );
 
     // This replica counts itself as soon as the batch is on disk, also after a restart.
-    batches.found(digest(2), None, Time(0), Time(1));
+    batches.restore(digest(2), None, Time(0), Time(1));
     assert_eq!(known(&batches), [0, 1, 1, 1]);
 }
 
@@ -121,23 +145,29 @@ fn what_is_committed_takes_no_room_among_the_reports() {
 fn executed_batch_keeps_its_first_sequence() {
     let mut batches = Batches::new(2);
     let digest = Digest([1; 32]);
-    batches.found(digest, None, Time(0), Time(1));
+    batches.restore(digest, None, Time(0), Time(1));
 
     for at in 7..20 {
         batches.mark_executed(&digest, Sequence(at));
     }
     assert_eq!(
-        (batches.over(Sequence(6)), batches.over(Sequence(7))),
+        (
+            batches.committed_up_to(Sequence(6)),
+            batches.committed_up_to(Sequence(7))
+        ),
         (vec![], vec![digest])
     );
 
     // The sequence does advance if the batch is committed again in a later block.
-    batches.committed(&Proposal {
+    batches.on_committed(&Proposal {
         batches: vec![digest],
         ..Proposal::null(Epoch(0), Sequence(12))
     });
     assert_eq!(
-        (batches.over(Sequence(11)), batches.over(Sequence(12))),
+        (
+            batches.committed_up_to(Sequence(11)),
+            batches.committed_up_to(Sequence(12))
+        ),
         (vec![], vec![digest])
     );
 }

@@ -33,8 +33,8 @@ fn batches_share_a_block_while_the_pipeline_is_full() {
 
 /// Each peer that is asked sends the whole batch, so the fan-out grows only while no batch arrives.
 #[test]
-fn a_replica_that_is_behind_asks_one_holder_after_the_other_while_batches_come() {
-    let mut replica = alone(2, Durable::new(set(4)), None);
+fn fetch_rotates_holders_while_batches_arrive() {
+    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     let key = |n| *set(4).key(Seat(n)).unwrap();
     let [withheld, coming @ ..] =
         [0, 1, 2, 3].map(|n| Batch::sign(&CHAIN, key(1), vec![n], &signer(1)));
@@ -53,7 +53,7 @@ fn a_replica_that_is_behind_asks_one_holder_after_the_other_while_batches_come()
     };
     replica
         .propose_handler()
-        .put(proposal.digest(&CHAIN), proposal);
+        .add_proposal(proposal.digest(&CHAIN), proposal);
 
     let holders_asked = |replica: &mut Rbft| -> Vec<To> {
         replica.member.outputs().clear();
@@ -75,7 +75,9 @@ fn a_replica_that_is_behind_asks_one_holder_after_the_other_while_batches_come()
     );
 
     let asked = coming.map(|batch| {
-        replica.batch_handler().take(key(1), batch.digest(), batch);
+        replica
+            .batch_handler()
+            .on_batch(key(1), batch.digest(), batch);
         holders_asked(&mut replica)
     });
     assert!(

@@ -5,7 +5,7 @@ use super::*;
 /// The primary of view 3 receives `ViewChange` messages. One proves a prepared proposal whose batch no other
 /// replica has.
 #[test]
-fn a_view_begins_only_with_what_its_primary_has() {
+fn new_view_lists_only_batches_the_primary_has() {
     let key = *set(4).key(Seat(1)).unwrap();
     let batch = Batch::sign(&CHAIN, key, b"hidden".to_vec(), &signer(1));
     let epoch = set(4).epoch();
@@ -36,15 +36,15 @@ fn a_view_begins_only_with_what_its_primary_has() {
         }
     };
 
-    let waits = || {
-        let mut replica = alone(10, Durable::new(set(4)), None);
+    let waiting_primary = || {
+        let mut replica = isolated_replica(10, Durable::new(set(4)), None);
         replica.recovery.end();
         replica.change_view(View(3), ViewCause::Standstill);
         replica.member.outputs().clear();
 
-        replica.take_view_change(&key, request_view(0, vec![prepared.clone()]));
-        replica.take_view_change(&key, request_view(1, Vec::new()));
-        let out: Vec<&str> = replica.member.outputs().iter().map(name).collect();
+        replica.on_view_change(&key, request_view(0, vec![prepared.clone()]));
+        replica.on_view_change(&key, request_view(1, Vec::new()));
+        let out: Vec<&str> = replica.member.outputs().iter().map(output_name).collect();
         assert_eq!(
             out,
             ["fetch_batches"],
@@ -53,44 +53,44 @@ fn a_view_begins_only_with_what_its_primary_has() {
         replica
     };
 
-    let begun = |replica: &Rbft| -> Option<Vec<u16>> {
+    let new_view_seats = |replica: &Rbft| -> Option<Vec<u16>> {
         let new_view = replica.member.durable().new_view.as_ref()?;
         Some(new_view.changes.iter().map(|c| c.seat.0).collect())
     };
 
     // Another quorum does not need the batch.
-    let mut replica = waits();
-    replica.take_view_change(&key, request_view(2, Vec::new()));
+    let mut replica = waiting_primary();
+    replica.on_view_change(&key, request_view(2, Vec::new()));
     assert_eq!(
-        (begun(&replica), replica.present.is_active()),
+        (new_view_seats(&replica), replica.present.is_active()),
         (Some(vec![1, 2, 3]), true)
     );
     assert_eq!(replica.log.len(), 0);
 
     // Messages with the latest checkpoint are preferred. They must be sorted by validator index, or the
     // backups would reject the `NewView`.
-    let mut replica = waits();
+    let mut replica = waiting_primary();
     let further = ViewChange {
         stable: Some(checkpoint(1)),
         ..request_view(2, Vec::new())
     };
-    replica.take_view_change(&key, further);
+    replica.on_view_change(&key, further);
     assert_eq!(
-        begun(&replica),
+        new_view_seats(&replica),
         Some(vec![0, 1, 2]),
         "what is below the checkpoint nobody needs"
     );
 
     // The view also starts if the batch arrives. The batch is accepted although its sender's
     // account is full.
-    let mut replica = waits();
+    let mut replica = waiting_primary();
     replica.member.config_mut().batches_per_seat = 0;
-    replica.batch_handler().take(key, digest, batch);
-    assert_eq!(begun(&replica), None, "it is not on disk yet");
+    replica.batch_handler().on_batch(key, digest, batch);
+    assert_eq!(new_view_seats(&replica), None, "it is not on disk yet");
 
     replica.step(Time(1000), Input::BatchStored { digest, done: true });
     assert_eq!(
-        (begun(&replica), replica.present.is_active()),
+        (new_view_seats(&replica), replica.present.is_active()),
         (Some(vec![0, 1, 3]), true)
     );
     assert!(replica.batches.has_all(&proposal) && replica.batch_handler().is_listed(&digest));
@@ -99,8 +99,8 @@ fn a_view_begins_only_with_what_its_primary_has() {
 /// The view starts after a checkpoint that this replica has not reached. No correct replica votes below it in
 /// this view, and storing such votes would fill a second window.
 #[test]
-fn a_view_has_no_votes_below_where_it_begins() {
-    let mut replica = alone(10, Durable::new(set(4)), None);
+fn votes_below_the_view_start_are_discarded() {
+    let mut replica = isolated_replica(10, Durable::new(set(4)), None);
     replica.recovery.end();
     let request_view = |seat: u16| {
         let epoch = set(4).epoch();
@@ -119,7 +119,7 @@ fn a_view_has_no_votes_below_where_it_begins() {
     let epoch = set(4).epoch();
     let view = View(1);
     let signature = [0; 64];
-    replica.take_new_view(NewView {
+    replica.on_new_view(NewView {
         epoch,
         view,
         changes: [0, 1, 2].map(request_view).to_vec(),
@@ -140,7 +140,7 @@ fn a_view_has_no_votes_below_where_it_begins() {
         };
         replica
             .vote_handler()
-            .take(vote.sign(&CHAIN, Seat(3), &signer(3)));
+            .on_vote(vote.sign(&CHAIN, Seat(3), &signer(3)));
     }
     assert_eq!(replica.log.len(), 0);
 }

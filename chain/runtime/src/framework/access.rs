@@ -7,7 +7,7 @@ use wmall_ledger::{
 };
 
 use super::audience::{Audience, Viewer, Visibility};
-use super::registry::{Modules, Registry, action, find};
+use super::registry::{Modules, Registry, action, find_module};
 use super::views::accounts;
 
 /// How much of a transaction a caller may see.
@@ -22,8 +22,8 @@ pub enum Sight {
 }
 
 /// Returns whether a scheduled action pays many accounts, as auctions, releases, rewards and orders do.
-pub(crate) fn is_shared(receipt: &Receipt) -> bool {
-    let is_batch = |module| find(module).map_or(module != 0, |module| module.due_is_batch);
+pub(crate) fn is_scheduled_batch(receipt: &Receipt) -> bool {
+    let is_batch = |module| find_module(module).map_or(module != 0, |module| module.due_is_batch);
     receipt
         .ledger_events()
         .any(|event| matches!(event, LedgerEvent::Scheduled { module, .. } if is_batch(module)))
@@ -32,7 +32,7 @@ pub(crate) fn is_shared(receipt: &Receipt) -> bool {
 fn readers_of(event: &Event) -> Vec<AccountId> {
     match LedgerEvent::of(event) {
         Some(event) => event.accounts(),
-        None => find(event.module)
+        None => find_module(event.module)
             .map(|module| (module.event_readers)(&event.data))
             .unwrap_or_default(),
     }
@@ -43,11 +43,11 @@ impl Viewer {
     /// is `None`. `receipt` is `None` until the transaction has executed.
     pub fn sight(&self, unsigned: Option<&Unsigned>, receipt: Option<&Receipt>) -> Sight {
         let sees = |account: &AccountId| self.may_see(Audience::Account(*account));
-        let of_scheduled = Visibility {
+        let scheduled_visibility = Visibility {
             audience: Audience::Auditors,
-            is_batch: receipt.is_some_and(is_shared),
+            is_batch: receipt.is_some_and(is_scheduled_batch),
         };
-        let Visibility { audience, is_batch } = unsigned.map_or(of_scheduled, visibility);
+        let Visibility { audience, is_batch } = unsigned.map_or(scheduled_visibility, visibility);
         if self.may_see(audience) || unsigned.is_some_and(|unsigned| sees(&unsigned.sender)) {
             return Sight::Whole;
         }

@@ -298,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn translation_can_reorder_arguments_and_user_text_stays_text() {
+    fn translation_reorders_arguments_and_keeps_user_text() {
         let name = String::from("{count} [a|b]\n茶");
         let mut sentence = say!("[Buy|Bought] {count} of {name}", count = 2u8, name)
             .in_tense(true)

@@ -7,7 +7,7 @@ use wmall_ledger::{BadGenesis, Genesis, Launch, Unsigned};
 use wmall_proofs::Binding;
 
 use super::module::{Decree, QueryError};
-use super::positions::Listing;
+use super::positions::PositionCollector;
 use super::prelude::*;
 use super::proof::Claim;
 use super::source::Read;
@@ -36,7 +36,7 @@ pub(crate) struct AnyModule {
     pub(crate) broken_invariant: fn(Reader<'_>) -> Read<Option<String>>,
     pub(crate) migration: fn(u16) -> Option<Vec<u8>>,
     pub(crate) accounts: &'static [ModuleAccount],
-    pub(crate) list_positions: fn(&mut Listing<'_>) -> Read<()>,
+    pub(crate) list_positions: fn(&mut PositionCollector<'_>) -> Read<()>,
     pub(crate) debt: fn(&Reader<'_>, &AccountId, u64) -> Read<Option<OpenPosition>>,
     pub(crate) debt_in_block: fn(&Context<'_, '_>, &AccountId) -> Read<Option<OpenPosition>>,
     pub(crate) late_disputes: fn(Reader<'_>, u64) -> Read<usize>,
@@ -61,7 +61,7 @@ pub(crate) struct AnyModule {
 
 /// Returns the number of variants of an enum, which its decoder reports for an unknown variant, or 1 for another type.
 #[cfg(test)]
-fn variants<T: Decode<()>>() -> u32 {
+fn variant_count<T: Decode<()>>() -> u32 {
     use bincode::error::{AllowedEnumVariants, DecodeError};
     match bincode::decode_from_slice::<T, _>(&[u8::MAX; 4], bincode::config::legacy()) {
         Err(DecodeError::EmptyEnum { .. }) => 0,
@@ -78,7 +78,7 @@ fn variants<T: Decode<()>>() -> u32 {
 
 /// Decodes an action. An action from a later protocol version fails with the same code as in the
 /// releases that predate it.
-fn act_of<M: Module>(payload: &[u8], protocol: u16) -> Result<M::Act, Code> {
+fn decode_action<M: Module>(payload: &[u8], protocol: u16) -> Result<M::Act, Code> {
     if M::SINCE > protocol {
         return Err(Code::UnknownModule);
     }
@@ -102,9 +102,11 @@ impl AnyModule {
             enacts_proposals: M::ENACTS_PROPOSALS,
             due_is_batch: M::DUE_IS_BATCH,
             public_tables: M::PUBLIC_TABLES,
-            action: |payload, protocol| Ok(Box::new(act_of::<M>(payload, protocol)?)),
+            action: |payload, protocol| Ok(Box::new(decode_action::<M>(payload, protocol)?)),
             action_json: |payload| serde_json::to_value(decode::<M::Act>(payload).ok()?).ok(),
-            run: |payload, context| M::run(act_of::<M>(payload, context.protocol())?, context),
+            run: |payload, context| {
+                M::run(decode_action::<M>(payload, context.protocol())?, context)
+            },
             run_due: |payload, context| M::run_due(decoded(payload)?, context),
             serve: M::serve,
             launch: |section, genesis, launch| {
@@ -162,9 +164,9 @@ impl AnyModule {
                 })
             },
             #[cfg(test)]
-            act_variants: variants::<M::Act>,
+            act_variants: variant_count::<M::Act>,
             #[cfg(test)]
-            due_variants: variants::<M::Due>,
+            due_variants: variant_count::<M::Due>,
         }
     }
 
@@ -177,11 +179,11 @@ impl AnyModule {
             }
             Decree::Enact(payload) => (self.run)(&payload, context),
             Decree::Check(electorate, payload) => {
-                let is_right =
+                let is_right_electorate =
                     (self.action)(&payload, context.protocol())?.electorate() == Some(electorate);
                 require(
                     context,
-                    is_right,
+                    is_right_electorate,
                     "a measure cannot be proposed, or is for the other electorate",
                 )
             }

@@ -150,7 +150,7 @@ errors! {
 }
 
 /// Returns the result codes that come from the ledger rather than from a module.
-pub(super) fn of_ledger() -> impl Iterator<Item = ResultCode> {
+pub(super) fn ledger_result_codes() -> impl Iterator<Item = ResultCode> {
     let meaning = "the fee exceeds the transaction's limit or the payer's balance";
     let fee = ResultCode::new(
         FEE_TOO_LOW,

@@ -136,7 +136,7 @@ pub(crate) fn page_after<V: Encode + Decode<()>>(
 }
 
 /// Returns the block time plus the duration in the parameter `seconds`, in milliseconds.
-pub(crate) fn after(context: &Context<'_, '_>, seconds: &ModuleParameter) -> u64 {
+pub(crate) fn deadline_after(context: &Context<'_, '_>, seconds: &ModuleParameter) -> u64 {
     context
         .time
         .plus(context.parameter(seconds).saturating_mul(1000))
@@ -178,7 +178,7 @@ pub(crate) fn group_of(at: Position) -> Position {
 }
 
 /// Adds `units` to a day's total, which restarts each UTC day. Returns false if that exceeds `limit`.
-pub(crate) fn count_today(
+pub(crate) fn try_add_to_daily_total(
     day: &mut u64,
     used: &mut u64,
     now_ms: u64,

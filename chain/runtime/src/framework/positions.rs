@@ -24,10 +24,10 @@ pub(crate) trait Positions {
     const ACCOUNTS: &[ModuleAccount] = &[];
 
     /// Adds the positions in this module of the accounts that `listing` covers.
-    fn list(listing: &mut Listing<'_>) -> Read<()>;
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()>;
 
     /// Returns what an account must settle before it can leave the consortium.
-    fn debt(_: &impl Source, _: &AccountId, _now_ms: u64) -> Read<Option<OpenPosition>> {
+    fn debt(_: &impl StateSource, _: &AccountId, _now_ms: u64) -> Read<Option<OpenPosition>> {
         Ok(None)
     }
 }
@@ -36,7 +36,7 @@ pub(crate) trait Positions {
 pub(crate) struct NoPositions;
 
 impl Positions for NoPositions {
-    fn list(_: &mut Listing<'_>) -> Read<()> {
+    fn list(_: &mut PositionCollector<'_>) -> Read<()> {
         Ok(())
     }
 }
@@ -180,7 +180,7 @@ enum Owners<'a> {
 }
 
 /// Collects positions from the modules.
-pub(crate) struct Listing<'a> {
+pub(crate) struct PositionCollector<'a> {
     pub(crate) state: Reader<'a>,
     pub(crate) now_ms: u64,
     owners: Owners<'a>,
@@ -192,7 +192,7 @@ pub(crate) struct Listing<'a> {
     totals: BTreeMap<(AccountId, AssetId), u128>,
 }
 
-impl<'a> Listing<'a> {
+impl<'a> PositionCollector<'a> {
     fn new(state: Reader<'a>, owners: Owners<'a>, now_ms: u64) -> Read<Self> {
         Ok(Self {
             state,
@@ -231,7 +231,7 @@ impl<'a> Listing<'a> {
 
     /// Calls `read` with the search limit, and marks the result as partial if the limit is reached.
     /// An audit has no limit.
-    fn bounded<T>(&mut self, read: impl FnOnce(usize) -> Read<Vec<T>>) -> Read<Vec<T>> {
+    fn read_bounded<T>(&mut self, read: impl FnOnce(usize) -> Read<Vec<T>>) -> Read<Vec<T>> {
         let max = self.owner().map_or(usize::MAX, |_| MAX_SEARCHED);
         let found = read(max)?;
         self.found.is_partial |= found.len() >= max;
@@ -244,7 +244,7 @@ impl<'a> Listing<'a> {
         range: std::ops::RangeInclusive<u128>,
     ) -> Read<Vec<(Position, V)>> {
         let state = self.state;
-        self.bounded(|max| state.scan(table, range, max))
+        self.read_bounded(|max| state.scan(table, range, max))
     }
 
     pub(crate) fn scan_all<V: Encode + Decode<()>>(
@@ -261,13 +261,18 @@ impl<'a> Listing<'a> {
     ) -> Read<Vec<(ScheduledAction, T)>> {
         let state = self.state;
         if self.schedule.is_none() {
-            self.schedule = Some(self.bounded(|max| state.scheduled(max))?);
+            self.schedule = Some(self.read_bounded(|max| state.scheduled(max))?);
         }
 
-        let own = |action: &ScheduledAction| {
+        let decode_own = |action: &ScheduledAction| {
             act_in(module, &action.body).map(|due| (action.clone(), due))
         };
-        Ok(self.schedule.iter().flatten().filter_map(own).collect())
+        Ok(self
+            .schedule
+            .iter()
+            .flatten()
+            .filter_map(decode_own)
+            .collect())
     }
 
     /// Adds a position of `owner` whose units are in the account `kept_in`. Skips a position of 0

@@ -18,4 +18,4 @@ pub(crate) use super::module::{
     Action, AnyTable, Electorate, Module, ModuleQuery, NoDue, NoQuery, NoSection, parameters,
 };
 pub(crate) use super::positions::{ModuleAccount, NoPositions, OpenPosition, Positions};
-pub(crate) use super::source::{Read, Source};
+pub(crate) use super::source::{Read, StateSource};

@@ -33,7 +33,7 @@ impl Claim {
 /// Returns for each claim whether it holds. Range proofs are verified together.
 pub(crate) fn verify(claims: impl Iterator<Item = Option<Claim>>) -> Vec<bool> {
     let mut ranges = Vec::new();
-    let single = |claim| match claim {
+    let verify_or_defer = |claim| match claim {
         Some(Claim::Range(claim)) => {
             ranges.push(claim);
             None
@@ -41,11 +41,11 @@ pub(crate) fn verify(claims: impl Iterator<Item = Option<Claim>>) -> Vec<bool> {
         Some(Claim::Showing(showing)) => Some(showing.is_valid()),
         None => Some(false),
     };
-    let results: Vec<Option<bool>> = claims.map(single).collect();
+    let results: Vec<Option<bool>> = claims.map(verify_or_defer).collect();
 
-    let mut of_ranges = amount::verify(&ranges).into_iter();
+    let mut range_results = amount::verify(&ranges).into_iter();
     results
         .into_iter()
-        .map(|result| result.or_else(|| of_ranges.next()).unwrap_or(false))
+        .map(|result| result.or_else(|| range_results.next()).unwrap_or(false))
         .collect()
 }

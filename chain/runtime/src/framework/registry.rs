@@ -26,7 +26,7 @@ pub(crate) trait Registry {
     fn uncovered_account(state: Reader<'_>) -> Result<Option<String>, StateError>;
 }
 
-pub(crate) fn find(number: u16) -> Result<&'static AnyModule, Code> {
+pub(crate) fn find_module(number: u16) -> Result<&'static AnyModule, Code> {
     Modules::ALL
         .iter()
         .find(|module| module.number == number)
@@ -35,7 +35,7 @@ pub(crate) fn find(number: u16) -> Result<&'static AnyModule, Code> {
 
 /// Decodes the action in a body, whichever protocol version introduced it.
 pub(crate) fn action(body: &Body) -> Option<Box<dyn Action>> {
-    (find(body.module).ok()?.action)(&body.payload, u16::MAX).ok()
+    (find_module(body.module).ok()?.action)(&body.payload, u16::MAX).ok()
 }
 
 /// Runs a module's function, and hands the details of its failure to the ledger.
@@ -44,7 +44,7 @@ fn dispatch(
     context: &mut Context<'_, '_>,
     run: impl FnOnce(&AnyModule, &mut Context<'_, '_>) -> Outcome,
 ) -> Result<(), u16> {
-    let outcome = run(find(module).map_err(|code| code as u16)?, context);
+    let outcome = run(find_module(module).map_err(|code| code as u16)?, context);
     outcome.map_err(|Failure { code, details }| {
         if let Some(details) = details {
             context.attach_details(
@@ -100,22 +100,24 @@ impl Runtime for Modules {
     }
 
     fn serve(&self, caller: u16, request: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
-        dispatch(request.module, context, |module, context| {
-            match find(caller) {
+        dispatch(
+            request.module,
+            context,
+            |module, context| match find_module(caller) {
                 Ok(caller) if caller.enacts_proposals => {
                     module.serve_decree(&request.payload, context)
                 }
                 _ => (module.serve)(caller, &request.payload, context),
-            }
-        })
+            },
+        )
     }
 
     fn is_duty(&self, unsigned: &Unsigned) -> bool {
-        find(unsigned.body.module).is_ok_and(|module| (module.is_duty)(unsigned))
+        find_module(unsigned.body.module).is_ok_and(|module| (module.is_duty)(unsigned))
     }
 
     fn since(&self, module: u16) -> u16 {
-        find(module).map_or(u16::MAX, |module| module.since)
+        find_module(module).map_or(u16::MAX, |module| module.since)
     }
 
     fn needs_permit(&self, body: &Body) -> bool {
@@ -127,7 +129,8 @@ impl Runtime for Modules {
     }
 
     fn knows(&self, body: &Body, protocol: u16) -> bool {
-        find(body.module).is_ok_and(|module| (module.action)(&body.payload, protocol).is_ok())
+        find_module(body.module)
+            .is_ok_and(|module| (module.action)(&body.payload, protocol).is_ok())
     }
 
     fn exemption(&self, unsigned: &Unsigned) -> Exemption {
@@ -158,21 +161,21 @@ impl Runtime for Modules {
     }
 
     fn proof_weight(&self, body: &Body) -> u32 {
-        let claim = find(body.module)
+        let claim = find_module(body.module)
             .ok()
             .and_then(|module| (module.claim)(&body.payload, &[0; 32], [0; 32]));
         claim.map_or(0, |claim| claim.weight())
     }
 
     fn declared_work(&self, body: &Body) -> u64 {
-        find(body.module)
+        find_module(body.module)
             .map_or(0, |module| (module.declared_work)(&body.payload))
             .min(wmall_ledger::TRANSACTION_WORK)
     }
 
     fn verify_proofs(&self, all: &[&Unsigned]) -> Vec<bool> {
         let claim = |unsigned: &&Unsigned| {
-            (find(unsigned.body.module).ok()?.claim)(
+            (find_module(unsigned.body.module).ok()?.claim)(
                 &unsigned.body.payload,
                 &unsigned.chain,
                 binding(unsigned)?,
@@ -198,7 +201,7 @@ fn with_proof(unsigned: &Unsigned, proof: Vec<u8>) -> Option<Unsigned> {
     let payload = &unsigned.body.payload;
     let body = Body {
         module,
-        payload: (find(module).ok()?.with_proof)(payload, proof)?,
+        payload: (find_module(module).ok()?.with_proof)(payload, proof)?,
     };
     Some(Unsigned { body, ..*unsigned })
 }

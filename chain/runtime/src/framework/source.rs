@@ -8,7 +8,7 @@ use super::error::{Code, Failure};
 pub(crate) type Read<T> = Result<T, StateError>;
 
 /// Read access to the state, through an action's `Context` or a query's `Reader`.
-pub(crate) trait Source {
+pub(crate) trait StateSource {
     fn entry<K: TableKey, V: Encode + Decode<()>>(
         &self,
         table: &Table<K, V>,
@@ -19,7 +19,7 @@ pub(crate) trait Source {
     fn is_active(&self, rule: Rule) -> Read<bool>;
 }
 
-impl Source for Reader<'_> {
+impl StateSource for Reader<'_> {
     fn entry<K: TableKey, V: Encode + Decode<()>>(
         &self,
         table: &Table<K, V>,
@@ -41,7 +41,7 @@ impl Source for Reader<'_> {
     }
 }
 
-impl Source for Context<'_, '_> {
+impl StateSource for Context<'_, '_> {
     fn entry<K: TableKey, V: Encode + Decode<()>>(
         &self,
         table: &Table<K, V>,

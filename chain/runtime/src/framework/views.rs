@@ -7,9 +7,9 @@ use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 use wmall_ledger::{Event, HoldState, LedgerEvent, Runtime, Simulated, Unsigned};
 
-use super::error::of_ledger;
+use super::error::ledger_result_codes;
 use super::prelude::*;
-use super::registry::{Modules, Registry, action, find};
+use super::registry::{Modules, Registry, action, find_module};
 
 /// The name of module 0 in JSON and in `chain.toml`.
 const LEDGER: &str = "ledger";
@@ -21,7 +21,8 @@ const LEDGER: &str = "ledger";
 /// Returns the reason if it does not.
 pub fn check(body: &Body, protocol: u16) -> Result<(), String> {
     let check = |protocol| {
-        find(body.module).and_then(|module| (module.action)(&body.payload, protocol).map(drop))
+        find_module(body.module)
+            .and_then(|module| (module.action)(&body.payload, protocol).map(drop))
     };
 
     check(protocol).map_err(|code| match check(u16::MAX) {
@@ -40,7 +41,8 @@ pub fn electorate_of(body: &Body) -> Option<Electorate> {
 
 /// Returns the accounts that a transaction involves: the sender, the recipients and the fee payer.
 pub fn accounts(unsigned: &Unsigned) -> BTreeSet<AccountId> {
-    let named = find(unsigned.body.module).map(|module| (module.named)(&unsigned.body.payload));
+    let named =
+        find_module(unsigned.body.module).map(|module| (module.named)(&unsigned.body.payload));
     named
         .unwrap_or_default()
         .into_iter()
@@ -51,7 +53,8 @@ pub fn accounts(unsigned: &Unsigned) -> BTreeSet<AccountId> {
 
 /// Returns the topics in whose history a receipt appears.
 pub fn topics(receipt: &Receipt) -> impl Iterator<Item = &String> {
-    let has_topic = |event: &&Event| find(event.module).is_ok_and(|module| module.has_topics);
+    let has_topic =
+        |event: &&Event| find_module(event.module).is_ok_and(|module| module.has_topics);
     receipt
         .events
         .iter()
@@ -75,7 +78,7 @@ pub fn surcharge(body: &Body) -> u32 {
 
 /// Returns the name of a body's module and its action as JSON, or `None` if this release cannot decode it.
 pub fn decode_act(body: &Body) -> Option<(&'static str, Value)> {
-    let module = find(body.module).ok()?;
+    let module = find_module(body.module).ok()?;
     Some((module.name, (module.action_json)(&body.payload)?))
 }
 
@@ -84,13 +87,13 @@ pub fn decode_event(event: &Event) -> Option<(&'static str, Value)> {
     if let Some(event) = LedgerEvent::of(event) {
         return Some((LEDGER, json!(event)));
     }
-    let module = find(event.module).ok()?;
+    let module = find_module(event.module).ok()?;
     Some((module.name, (module.event_json)(&event.data)?))
 }
 
 /// Whether a body's module has actions for the council.
 pub fn has_decisions(body: &Body) -> bool {
-    find(body.module).is_ok_and(|module| module.has_decisions)
+    find_module(body.module).is_ok_and(|module| module.has_decisions)
 }
 
 /// Returns an account besides the sender that an action debits, and that must therefore sign.
@@ -109,7 +112,7 @@ pub fn first_use(receipt: &Receipt) -> Option<TransactionId> {
 /// Returns a short human-readable description of a transaction body. For a structured form, use
 /// [`description`].
 pub fn describe(body: &Body) -> String {
-    match find(body.module) {
+    match find_module(body.module) {
         Ok(_) => action(body).map_or_else(|| "malformed".into(), |action| action.summary()),
         Err(_) => format!("an act of module {}", body.module),
     }
@@ -126,7 +129,7 @@ pub fn description(body: &Body, receipt: Option<&Receipt>) -> Description {
 
 /// Describes an event of the ledger or of a module.
 pub fn describe_event(event: &Event) -> Message {
-    let named = || {
+    let describe_by_name = || {
         let (module, data) = decode_event(event)?;
         let name = Part::term(data.as_object()?.keys().next()?);
         Some(message!(
@@ -183,10 +186,10 @@ pub fn describe_event(event: &Event) -> Message {
         Some(LedgerEvent::Scheduled { at_ms, .. }) => {
             message!("Scheduled for {time}", time = Time(*at_ms))
         }
-        _ => find(event.module)
+        _ => find_module(event.module)
             .ok()
             .and_then(|module| (module.describe_event)(&event.data))
-            .or_else(named)
+            .or_else(describe_by_name)
             .unwrap_or_else(|| message!("An event with the topic {topic}", topic = &event.topic)),
     }
 }
@@ -202,7 +205,7 @@ pub fn result_codes() -> &'static [ResultCode] {
         let declared = Code::ALL
             .iter()
             .chain(Modules::ALL.iter().flat_map(|module| module.errors));
-        of_ledger().chain(declared.cloned()).collect()
+        ledger_result_codes().chain(declared.cloned()).collect()
     });
     &ALL
 }
@@ -300,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn error_codes_are_those_of_release_0_2_0() {
+    fn error_codes_match_release_0_2_0() {
         let own = (0..3000).filter(|code| error_code(*code) != "no_effect");
         assert_eq!(
             Vec::from_iter(own.map(|code| format!("{code} {}", error_code(code)))).join(" "),

@@ -5,7 +5,7 @@ use crate::framework::positions::all::first_uncovered;
 use crate::framework::registry::{Modules, Registry};
 use crate::members::ROSTER;
 
-const OF_LEDGER: [ModuleAccount; 2] = [
+const LEDGER_ACCOUNTS: [ModuleAccount; 2] = [
     ModuleAccount::open("fees", "the fees"),
     ModuleAccount::booked("holds", "the holds"),
 ];
@@ -26,7 +26,7 @@ pub(crate) fn declared() -> impl Iterator<Item = (u16, ModuleAccount)> {
             .iter()
             .map(|account| (module.number, *account))
     });
-    OF_LEDGER
+    LEDGER_ACCOUNTS
         .map(|account| (0, account))
         .into_iter()
         .chain(of_modules)
@@ -54,10 +54,10 @@ pub(super) fn uncovered(state: Reader<'_>) -> Read<Option<String>> {
 /// Whether [`check_invariants`](crate::check_invariants) may read a state key. Users' accounts and references, which are
 /// most of the state, are not needed.
 pub fn is_audited(key: &Key) -> bool {
-    static OWN: std::sync::LazyLock<Vec<[u8; 16]>> =
+    static MODULE_ACCOUNT_PREFIXES: std::sync::LazyLock<Vec<[u8; 16]>> =
         std::sync::LazyLock::new(|| all().iter().map(|(id, _)| id.prefix()).collect());
     let id = AccountId(*key);
-    OWN.contains(&id.prefix())
+    MODULE_ACCOUNT_PREFIXES.contains(&id.prefix())
         || wmall_ledger::is_reserved(&id)
             && !crate::payments::REFERENCES.contains(key)
             && !crate::points::ENTRIES.contains(key)

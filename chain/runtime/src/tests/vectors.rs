@@ -13,7 +13,7 @@ fn hash(bytes: &[u8]) -> Digest {
 }
 
 #[test]
-fn the_first_block_and_its_checkpoint_are_pinned() {
+fn first_block_and_checkpoint_are_pinned() {
     let mut chain = Chain::free();
     let transaction = signed(chain.act(1, 0, transfer(2, 5)), &[1]);
     let id = Digest(transaction.unsigned.id().0);

@@ -18,18 +18,18 @@ fn transaction(sender: u8, nonce: u64) -> Transaction {
     }
 }
 
-fn add(pool: &mut Pool, transaction: Transaction, next: u64) -> Result<(), Refused> {
+fn add(pool: &mut Pool, transaction: Transaction, next: u64) -> Result<(), PoolRejection> {
     pool.add(transaction, next, &Source::default()).map(drop)
 }
 
 /// Takes a batch of at most `bytes`, and returns each transaction's sender and nonce.
-fn taken(pool: &mut Pool, bytes: usize) -> Vec<(u8, u64)> {
+fn take_batch(pool: &mut Pool, bytes: usize) -> Vec<(u8, u64)> {
     let name = |t: &Transaction| (t.unsigned.sender.0[0], t.unsigned.nonce);
     pool.take(bytes, Time(500)).iter().map(name).collect()
 }
 
 #[test]
-fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
+fn lane_is_taken_in_nonce_order_without_gaps() {
     let mut pool = Pool::new(10);
     for nonce in [7, 5, 8] {
         add(&mut pool, transaction(1, nonce), 5).unwrap();
@@ -38,22 +38,22 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
 
     assert_eq!(
         add(&mut pool, transaction(1, 7), 5),
-        Err(Refused::Used { nonce: 7, next: 5 })
+        Err(PoolRejection::Used { nonce: 7, next: 5 })
     );
     assert_eq!(
         add(&mut pool, transaction(1, 4), 5),
-        Err(Refused::Used { nonce: 4, next: 5 })
+        Err(PoolRejection::Used { nonce: 4, next: 5 })
     );
     assert_eq!(
         add(&mut pool, transaction(1, 69), 5),
-        Err(Refused::TooFarAhead { nonce: 69, next: 5 })
+        Err(PoolRejection::TooFarAhead { nonce: 69, next: 5 })
     );
 
-    assert_eq!(taken(&mut pool, 1 << 20), [(1, 5), (2, 0)]);
+    assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 5), (2, 0)]);
     assert!(!pool.has_ready(), "6 is missing");
 
     add(&mut pool, transaction(1, 6), 5).unwrap();
-    assert_eq!(taken(&mut pool, 1 << 20), [(1, 6), (1, 7), (1, 8)]);
+    assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 6), (1, 7), (1, 8)]);
     assert_eq!(pool.len(), 0);
 
     // A rejected batch is requeued, and its transactions that were executed elsewhere are dropped.
@@ -61,7 +61,7 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
         pool.put_back(transaction(1, nonce));
     }
     pool.advance(&(AccountId([1; 32]), 0), 8);
-    assert_eq!(taken(&mut pool, 1 << 20), [(1, 8)]);
+    assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 8)]);
     assert_eq!(
         pool.expire(Time(500)),
         [6, 7].map(|nonce| transaction(1, nonce).unsigned.id())
@@ -71,29 +71,29 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
     pool.advance(&(AccountId([1; 32]), 0), 9);
     pool.put_back(transaction(1, 10));
     pool.put_back(transaction(1, 9));
-    assert_eq!(taken(&mut pool, 1 << 20), [(1, 9), (1, 10)]);
+    assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 9), (1, 10)]);
 }
 
 /// The lane's first transaction could not pay. The later ones must not be put into block after block.
 #[test]
-fn a_lane_waits_for_a_nonce_that_is_free_again() {
+fn rewound_lane_waits_for_skipped_nonce() {
     let mut pool = Pool::new(10);
     (0..3).for_each(|nonce| add(&mut pool, transaction(1, nonce), 0).unwrap());
-    assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
+    assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
 
     pool.rewind_lane(&(AccountId([1; 32]), 0), 0, 0);
     (1..3).for_each(|nonce| pool.put_back(transaction(1, nonce)));
     assert!(!pool.has_ready() && pool.len() == 2);
 
     add(&mut pool, transaction(1, 0), 0).unwrap();
-    assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
+    assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
 }
 
 #[test]
 fn expiry_frees_capacity_and_rewinds_the_lane() {
     let mut pool = Pool::new(3);
     add(&mut pool, transaction(1, 0), 0).unwrap();
-    assert_eq!(taken(&mut pool, 1 << 20), [(1, 0)]);
+    assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 0)]);
     assert!(
         add(&mut pool, transaction(1, 0), 0).is_err(),
         "it is on its way"
@@ -103,9 +103,12 @@ fn expiry_frees_capacity_and_rewinds_the_lane() {
     pool.expire(Time(1000));
     assert_eq!(
         add(&mut pool, transaction(1, 0), 0),
-        Err(Refused::Used { nonce: 0, next: 1 })
+        Err(PoolRejection::Used { nonce: 0, next: 1 })
     );
-    assert_eq!(add(&mut pool, transaction(1, 2), 0), Err(Refused::Full));
+    assert_eq!(
+        add(&mut pool, transaction(1, 2), 0),
+        Err(PoolRejection::Full)
+    );
 
     let over: Vec<TransactionId> = (10..13)
         .map(|sender| transaction(sender, 5).unsigned.id())
@@ -125,24 +128,27 @@ fn pool_and_batch_respect_their_limits() {
     for sender in 0..4 {
         add(&mut pool, transaction(sender, 0), 0).unwrap();
     }
-    assert_eq!(add(&mut pool, transaction(9, 0), 0), Err(Refused::Full));
+    assert_eq!(
+        add(&mut pool, transaction(9, 0), 0),
+        Err(PoolRejection::Full)
+    );
 
     let one = encode(&transaction(0, 0)).len() + 8;
-    assert_eq!(taken(&mut pool, 8 + 2 * one), [(0, 0), (1, 0)]);
-    assert_eq!(taken(&mut pool, 8 + 2 * one), [(2, 0), (3, 0)]);
-    assert_eq!(taken(&mut pool, 8 + 2 * one), []);
+    assert_eq!(take_batch(&mut pool, 8 + 2 * one), [(0, 0), (1, 0)]);
+    assert_eq!(take_batch(&mut pool, 8 + 2 * one), [(2, 0), (3, 0)]);
+    assert_eq!(take_batch(&mut pool, 8 + 2 * one), []);
     assert_eq!((pool.count, pool.bytes), (0, 0));
 }
 
 #[test]
-fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_others() {
+fn ready_transaction_evicts_from_gapped_lane() {
     let mut pool = Pool::new(4);
     for (sender, nonce) in [(1, 0), (2, 5), (2, 6), (3, 9)] {
         add(&mut pool, transaction(sender, nonce), 0).unwrap();
     }
     assert_eq!(
         add(&mut pool, transaction(4, 1), 0),
-        Err(Refused::Full),
+        Err(PoolRejection::Full),
         "it would wait as well"
     );
 
@@ -158,11 +164,14 @@ fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_othe
     add(&mut pool, transaction(5, 1), 0).unwrap();
     assert_eq!(
         add(&mut pool, transaction(7, 0), 0),
-        Err(Refused::Full),
+        Err(PoolRejection::Full),
         "all can be executed"
     );
 
-    assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (4, 0), (5, 0), (5, 1)]);
+    assert_eq!(
+        take_batch(&mut pool, 1 << 20),
+        [(1, 0), (4, 0), (5, 0), (5, 1)]
+    );
     assert_eq!((pool.len(), pool.gapped.len()), (0, 0));
 
     // A lane can also develop a gap after some of its transactions were taken.
@@ -170,7 +179,7 @@ fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_othe
         add(&mut pool, transaction(sender, nonce), 0).unwrap();
     }
     assert_eq!(
-        (taken(&mut pool, 1 << 20), pool.gapped.len()),
+        (take_batch(&mut pool, 1 << 20), pool.gapped.len()),
         (vec![(2, 0)], 2)
     );
 }
@@ -181,16 +190,19 @@ fn one_token_may_use_half_of_the_pool() {
     let shop = Source(Some("shop".into()));
     let wallet = Source(Some("wallet".into()));
     (0..2).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &shop).unwrap()));
-    assert_eq!(pool.add(transaction(2, 0), 0, &shop), Err(Refused::TooMany));
+    assert_eq!(
+        pool.add(transaction(2, 0), 0, &shop),
+        Err(PoolRejection::TooMany)
+    );
     (2..4).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &wallet).unwrap()));
 
-    assert_eq!(taken(&mut pool, 1 << 20).len(), 4);
+    assert_eq!(take_batch(&mut pool, 1 << 20).len(), 4);
     pool.add(transaction(4, 0), 0, &shop).unwrap();
     assert_eq!(pool.sources, [(shop, (1, pool.bytes))].into());
 }
 
 #[test]
-fn long_transactions_of_one_token_leave_room_for_others_and_for_duties() {
+fn byte_quota_leaves_room_for_others_and_duties() {
     let mut pool = Pool::new(50_000);
     let long = |sender| {
         let mut transaction = transaction(sender, 0);
@@ -200,10 +212,10 @@ fn long_transactions_of_one_token_leave_room_for_others_and_for_duties() {
 
     let shop = Source(Some("shop".into()));
     (0..2).for_each(|sender| drop(pool.add(long(sender), 0, &shop).unwrap()));
-    assert_eq!(pool.add(long(2), 0, &shop), Err(Refused::TooMany));
+    assert_eq!(pool.add(long(2), 0, &shop), Err(PoolRejection::TooMany));
 
     (2..4).for_each(|sender| add(&mut pool, long(sender), 0).unwrap());
-    assert_eq!(add(&mut pool, long(4), 0), Err(Refused::Full));
+    assert_eq!(add(&mut pool, long(4), 0), Err(PoolRejection::Full));
 
     (0..2).for_each(|_| pool.add_duty(long(4), 0));
     assert_eq!(pool.len(), 5);
@@ -211,18 +223,21 @@ fn long_transactions_of_one_token_leave_room_for_others_and_for_duties() {
 
 /// Blocks included a lane's batches out of order. That is not a nonce gap, so nothing may be evicted.
 #[test]
-fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
+fn in_flight_nonce_is_not_a_gap() {
     let mut pool = Pool::new(1);
     let lane = (AccountId([1; 32]), 0);
     for nonce in 0..3 {
         add(&mut pool, transaction(1, nonce), 0).unwrap();
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, nonce)]);
+        assert_eq!(take_batch(&mut pool, 1 << 20), [(1, nonce)]);
     }
 
     pool.advance(&lane, 1);
     pool.rewind_lane(&lane, 2, 1);
     pool.put_back(transaction(1, 2));
-    assert_eq!(add(&mut pool, transaction(2, 0), 0), Err(Refused::Full));
+    assert_eq!(
+        add(&mut pool, transaction(2, 0), 0),
+        Err(PoolRejection::Full)
+    );
 
     // The preceding transaction could not pay, which does leave a gap.
     pool.rewind_lane(&lane, 1, 1);
@@ -230,12 +245,12 @@ fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
 }
 
 #[test]
-fn transactions_after_a_lost_relayed_one_can_be_evicted() {
+fn lost_relayed_nonce_is_a_gap() {
     let mut pool = Pool::new(1);
     let lane = (AccountId([1; 32]), 0);
     for nonce in 0..2 {
         add(&mut pool, transaction(1, nonce), 0).unwrap();
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, nonce)]);
+        assert_eq!(take_batch(&mut pool, 1 << 20), [(1, nonce)]);
         pool.hand_over(&lane, nonce);
     }
 
@@ -245,7 +260,7 @@ fn transactions_after_a_lost_relayed_one_can_be_evicted() {
 }
 
 #[test]
-fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
+fn excess_proofs_wait_without_blocking_others() {
     use wmall_chain_runtime::shielded::{Act, Move, Output};
     let owner = AccountId([1; 32]);
     let asset = wmall_ledger::AssetId(0);
@@ -282,14 +297,14 @@ fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
     }
 
     assert_eq!(
-        (taken(&mut pool, 1 << 20).len(), pool.has_ready()),
+        (take_batch(&mut pool, 1 << 20).len(), pool.has_ready()),
         (32, false)
     );
 
     add(&mut pool, transaction(2, 0), 0).unwrap();
-    assert_eq!(taken(&mut pool, 1 << 20), [(2, 0)]);
+    assert_eq!(take_batch(&mut pool, 1 << 20), [(2, 0)]);
 
     pool.resume_proofs();
-    let rest = taken(&mut pool, 1 << 20);
+    let rest = take_batch(&mut pool, 1 << 20);
     assert_eq!((rest.len(), rest[0]), (9, (3, 0)));
 }

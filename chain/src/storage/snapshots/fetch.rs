@@ -15,18 +15,18 @@ use wmall_ledger::LightClient;
 use wmall_proto::FileId;
 use wmall_rbft::PublicKey;
 
-use super::{LocalSnapshot, MAX_PART, Open, SnapshotError, Snapshots};
+use super::{LocalSnapshot, MAX_PART, SnapshotError, Snapshots, UnfinishedGuard};
 use crate::fault_point::FaultPoint;
 
 /// A snapshot download in progress.
-pub(crate) struct Fetching {
+pub(crate) struct SnapshotDownload {
     snapshots: Arc<Snapshots>,
-    _open: Open,
+    _open: UnfinishedGuard,
     snapshot: Arc<LocalSnapshot>,
     /// Positions of the missing files in `LocalSnapshot::files`. The last one is fetched next.
     missing: Vec<usize>,
     /// Peers that failed to deliver a file of this snapshot. They are tried last for the remaining files.
-    pub(crate) set_aside: BTreeSet<PublicKey>,
+    pub(crate) failed_peers: BTreeSet<PublicKey>,
 }
 
 /// The next snapshot file to download.
@@ -35,7 +35,7 @@ pub(crate) struct NextFile {
     /// Temporary path to write the file to.
     pub(crate) path: PathBuf,
     /// Maximum size of the file, in bytes.
-    pub(crate) max: u64,
+    pub(crate) max_bytes: u64,
 }
 
 /// Runs file I/O, verification or hashing on a blocking thread.
@@ -47,7 +47,7 @@ async fn run_blocking<T: Send + 'static>(
         .map_err(|e| e.to_string())?
 }
 
-impl Fetching {
+impl SnapshotDownload {
     /// Verifies the offered index and checkpoint, and finds the files that are missing locally. `client` must
     /// trust the genesis validators.
     pub(crate) async fn begin(
@@ -74,7 +74,7 @@ impl Fetching {
                 snapshots,
                 snapshot: Arc::new(offered),
                 missing,
-                set_aside: BTreeSet::new(),
+                failed_peers: BTreeSet::new(),
             })
         })
         .await
@@ -94,7 +94,7 @@ impl Fetching {
         Some(NextFile {
             file,
             path: self.snapshots.path(&file).with_extension("fetched"),
-            max,
+            max_bytes: max,
         })
     }
 
@@ -106,7 +106,7 @@ impl Fetching {
 
     /// Verifies and keeps the file that the caller has written for [`Self::next`]. Deletes it if it is
     /// invalid.
-    pub(crate) async fn written(&mut self) -> Result<(), String> {
+    pub(crate) async fn accept_file(&mut self) -> Result<(), String> {
         let (Some(next), Some(number)) = (self.next(), self.missing.last().copied()) else {
             return Ok(());
         };
@@ -114,7 +114,7 @@ impl Fetching {
         let snapshots = self.snapshots.clone();
         let snapshot = self.snapshot.clone();
         run_blocking(move || {
-            let kept = keep(&snapshots, (&snapshot, number), &next);
+            let kept = verify_and_keep(&snapshots, &snapshot, number, &next);
             let _ = fs::remove_file(&next.path);
             kept.map_err(|why| format!("snapshot file {}: {why}", next.file))
         })
@@ -147,9 +147,10 @@ impl Fetching {
 }
 
 /// Verifies that a downloaded file is the requested one, and moves it into place.
-fn keep(
+fn verify_and_keep(
     snapshots: &Snapshots,
-    (snapshot, number): (&LocalSnapshot, usize),
+    snapshot: &LocalSnapshot,
+    number: usize,
     next: &NextFile,
 ) -> Result<(), SnapshotError> {
     snapshots.check_can_write()?;

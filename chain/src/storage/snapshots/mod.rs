@@ -32,22 +32,22 @@ use super::file_id::file_id;
 use super::state::{LedgerState, NewState};
 use crate::error::RunError;
 
-pub(crate) use self::fetch::{Fetching, NextFile};
+pub(crate) use self::fetch::{NextFile, SnapshotDownload};
 pub(crate) use self::opening::OpeningState;
-pub(crate) use self::succeed::Inherited;
+pub(crate) use self::succeed::InheritedSnapshot;
 pub use self::succeed::{SuccessionError, check_succession, succeed};
 pub(crate) use self::take::take;
 
 /// Number of snapshots that are kept.
-const KEPT: usize = 2;
-const INDEX: &str = "index";
+const SNAPSHOTS_KEPT: usize = 2;
+const INDEX_EXTENSION: &str = "index";
 /// Size of the read buffer for a history file, in leaves.
-const LEAVES: usize = 1 << 15;
+const READ_BUFFER_LEAVES: usize = 1 << 15;
 /// The largest part that is fetched from a peer or the archive. A part is loaded into memory whole. Version 1
 /// snapshots can have larger parts, which only the validator that wrote them can load.
 pub(crate) const MAX_PART: u64 = 512 << 20;
 /// Free space, in bytes, that snapshots leave on the volume for the logs.
-pub(crate) const RESERVED: u64 = 2 << 30;
+pub(crate) const RESERVED_BYTES: u64 = 2 << 30;
 
 /// A snapshot's index, with the certified checkpoints that prove it from the genesis.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -69,8 +69,8 @@ impl LocalSnapshot {
             .chain([self.index.history])
     }
 
-    fn name(&self) -> String {
-        format!("{:020}.{INDEX}", self.index.sequence.0)
+    fn index_file_name(&self) -> String {
+        format!("{:020}.{INDEX_EXTENSION}", self.index.sequence.0)
     }
 
     /// Verifies the index against its checkpoint, and the checkpoint's signatures by following the validator
@@ -112,7 +112,7 @@ impl LocalSnapshot {
 
 /// Streams the leaves of a history file.
 fn read_history(path: &Path) -> std::io::Result<impl Iterator<Item = Digest> + use<>> {
-    let mut file = BufReader::with_capacity(32 * LEAVES, File::open(path)?);
+    let mut file = BufReader::with_capacity(32 * READ_BUFFER_LEAVES, File::open(path)?);
     Ok(std::iter::from_fn(move || {
         let mut leaf = [0; 32];
         file.read_exact(&mut leaf).ok().map(|()| Digest(leaf))
@@ -143,13 +143,13 @@ pub(crate) enum SnapshotError {
 pub(crate) struct Snapshots {
     directory: PathBuf,
     /// Interval between snapshots, in blocks.
-    every: u64,
+    interval: u64,
     /// Size in bytes above which a part is split.
     pub(crate) part_bytes: usize,
     /// The complete snapshots, oldest first.
     known: Mutex<Vec<Arc<LocalSnapshot>>>,
     /// Number of snapshots being taken or fetched. No index lists their files yet.
-    open: AtomicUsize,
+    unfinished: AtomicUsize,
     /// The thread that is taking a snapshot, or that took the last one.
     taking: Mutex<Option<JoinHandle<()>>>,
     /// Tells the snapshot thread to abort.
@@ -159,11 +159,11 @@ pub(crate) struct Snapshots {
 }
 
 /// A guard that protects the files of an unfinished snapshot from cleanup, since no index lists them yet.
-pub(crate) struct Open(Arc<Snapshots>);
+pub(crate) struct UnfinishedGuard(Arc<Snapshots>);
 
-impl Drop for Open {
+impl Drop for UnfinishedGuard {
     fn drop(&mut self) {
-        self.0.open.fetch_sub(1, Ordering::Relaxed);
+        self.0.unfinished.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -180,7 +180,7 @@ impl Snapshots {
         let mut known = Vec::new();
         for entry in fs::read_dir(directory)? {
             let path = entry?.path();
-            if path.extension().is_some_and(|end| end == INDEX) {
+            if path.extension().is_some_and(|end| end == INDEX_EXTENSION) {
                 match decode::<LocalSnapshot>(&fs::read(&path)?) {
                     Ok(snapshot) => known.push(Arc::new(snapshot)),
                     Err(error) => {
@@ -197,10 +197,10 @@ impl Snapshots {
         known.sort_by_key(|snapshot| snapshot.index.sequence);
         Ok(Self {
             directory: directory.to_path_buf(),
-            every: every.max(1),
+            interval: every.max(1),
             part_bytes: MAX_PART_BYTES,
             known: Mutex::new(known),
-            open: AtomicUsize::new(0),
+            unfinished: AtomicUsize::new(0),
             taking: Mutex::default(),
             is_interrupted: AtomicBool::new(false),
             not_before: AtomicU64::new(0),
@@ -231,7 +231,7 @@ impl Snapshots {
     /// Returns the first block after the oldest snapshot. Later blocks must be kept, so that the current state
     /// can be rebuilt from each snapshot.
     ///
-    /// Returns `None` unless there are [`KEPT`] snapshots whose parts exist and are small enough to fetch.
+    /// Returns `None` unless there are [`SNAPSHOTS_KEPT`] snapshots whose parts exist and are small enough to fetch.
     pub(crate) fn needed_from(&self) -> Option<Sequence> {
         let fits = |part: &SnapshotPart| {
             fs::metadata(self.path(&part.file)).is_ok_and(|m| m.len() <= MAX_PART)
@@ -243,26 +243,26 @@ impl Snapshots {
         self.oldest().filter(|_| are_usable).map(Sequence::next)
     }
 
-    /// Returns the height of the oldest snapshot, or `None` while there are fewer than [`KEPT`].
+    /// Returns the height of the oldest snapshot, or `None` while there are fewer than [`SNAPSHOTS_KEPT`].
     pub(crate) fn oldest(&self) -> Option<Sequence> {
         let known = self.lock();
         known
             .first()
-            .filter(|_| known.len() >= KEPT)
+            .filter(|_| known.len() >= SNAPSHOTS_KEPT)
             .map(|oldest| oldest.index.sequence)
     }
 
     /// Returns the lowest snapshot height that is worth restoring for a validator at `head`: more than half a
     /// snapshot interval ahead.
     pub(crate) fn min_useful_height(&self, head: Sequence) -> Sequence {
-        Sequence(head.0.saturating_add(self.every / 2).saturating_add(1))
+        Sequence(head.0.saturating_add(self.interval / 2).saturating_add(1))
     }
 
     /// Whether a snapshot is due at the stable checkpoint `stable`. All validators choose the same
     /// checkpoints, and so produce the same files, unless one has missed a checkpoint.
     pub(crate) fn is_due(&self, stable: Sequence) -> bool {
         let newest = self.newest().map_or(0, |newest| newest.index.sequence.0);
-        let is_next = stable.0 > newest && stable.0 / self.every > newest / self.every;
+        let is_next = stable.0 > newest && stable.0 / self.interval > newest / self.interval;
         is_next && stable.0 >= self.not_before.load(Ordering::Relaxed) && !self.is_taking()
     }
 
@@ -293,7 +293,7 @@ impl Snapshots {
                     "cannot take a state snapshot"
                 );
                 this.not_before
-                    .store(at.0 + this.every / 4, Ordering::Relaxed);
+                    .store(at.0 + this.interval / 4, Ordering::Relaxed);
             }
         };
 
@@ -324,7 +324,7 @@ impl Snapshots {
         if self.is_interrupted.load(Ordering::Relaxed) {
             return Err(ErrorKind::Interrupted.into());
         }
-        if free_bytes(&self.directory)? < RESERVED {
+        if free_bytes(&self.directory)? < RESERVED_BYTES {
             Err(ErrorKind::StorageFull.into())
         } else {
             Ok(())
@@ -332,9 +332,9 @@ impl Snapshots {
     }
 
     /// Registers an unfinished snapshot. Cleanup spares its files while the guard is held.
-    pub(crate) fn begin(self: &Arc<Self>) -> Open {
-        self.open.fetch_add(1, Ordering::Relaxed);
-        Open(self.clone())
+    pub(crate) fn begin(self: &Arc<Self>) -> UnfinishedGuard {
+        self.unfinished.fetch_add(1, Ordering::Relaxed);
+        UnfinishedGuard(self.clone())
     }
 
     /// Returns the local path of a snapshot file.
@@ -372,28 +372,36 @@ impl Snapshots {
         Ok(id)
     }
 
-    /// Adds a snapshot whose files are all present, and deletes the oldest snapshots beyond [`KEPT`].
+    /// Adds a snapshot whose files are all present, and deletes the oldest snapshots beyond [`SNAPSHOTS_KEPT`].
     pub(crate) fn add(&self, snapshot: LocalSnapshot) -> Result<(), SnapshotError> {
         // This also syncs the directory, which makes the renames of the snapshot's files durable.
-        write_durably(&self.directory, &snapshot.name(), &encode(&snapshot), 0o644)?;
+        write_durably(
+            &self.directory,
+            &snapshot.index_file_name(),
+            &encode(&snapshot),
+            0o644,
+        )?;
 
         {
             let mut known = self.lock();
             known.retain(|other| other.index.sequence != snapshot.index.sequence);
             known.push(Arc::new(snapshot));
             known.sort_by_key(|snapshot| snapshot.index.sequence);
-            let too_many = known.len().saturating_sub(KEPT);
+            let too_many = known.len().saturating_sub(SNAPSHOTS_KEPT);
             known.drain(..too_many);
         }
 
-        Ok(self.tidy()?)
+        Ok(self.remove_unused_files()?)
     }
 
     /// Discards an unusable snapshot by deleting its index.
     pub(crate) fn forget(&self, sequence: Sequence) -> Result<(), SnapshotError> {
         self.lock()
             .retain(|snapshot| snapshot.index.sequence != sequence);
-        match fs::remove_file(self.directory.join(format!("{:020}.{INDEX}", sequence.0))) {
+        match fs::remove_file(
+            self.directory
+                .join(format!("{:020}.{INDEX_EXTENSION}", sequence.0)),
+        ) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
             _ => Ok(()),
         }
@@ -401,14 +409,14 @@ impl Snapshots {
 
     /// Deletes the files that belong to no snapshot. Does nothing while a snapshot other than the caller's is
     /// unfinished.
-    fn tidy(&self) -> std::io::Result<()> {
-        if self.open.load(Ordering::Relaxed) > 1 {
+    fn remove_unused_files(&self) -> std::io::Result<()> {
+        if self.unfinished.load(Ordering::Relaxed) > 1 {
             return Ok(());
         }
 
         let mut kept = BTreeSet::new();
         for snapshot in self.lock().iter() {
-            kept.insert(snapshot.name());
+            kept.insert(snapshot.index_file_name());
             kept.extend(snapshot.files().map(|file| file.to_string()));
         }
 
@@ -461,7 +469,7 @@ impl Snapshots {
     ) -> Result<(), SnapshotError> {
         let new = state.begin_new()?;
         self.build(snapshot, &new)?;
-        state.replace(new, (&snapshot.checkpoint, &snapshot.ends))?;
+        state.replace(new, &snapshot.checkpoint, &snapshot.ends)?;
         state.tidy();
         Ok(())
     }

@@ -9,14 +9,14 @@ use wmall_ledger::{
     account_key, decode, holding_key, is_reserved,
 };
 
-use super::succeed::Inherited;
+use super::succeed::InheritedSnapshot;
 
 /// Maximum number of state entries read for one page of balances.
 const PAGE_ENTRIES: usize = 10_000;
 
 /// The state of a successor before its first block.
 pub(crate) struct OpeningState {
-    inherited: Inherited,
+    inherited: InheritedSnapshot,
     genesis: Genesis,
     sections: Sections,
     /// The writes that the genesis applies to the inherited state, computed on first use.
@@ -24,7 +24,7 @@ pub(crate) struct OpeningState {
 }
 
 impl OpeningState {
-    pub(crate) fn new(inherited: Inherited, genesis: Genesis, sections: Sections) -> Self {
+    pub(crate) fn new(inherited: InheritedSnapshot, genesis: Genesis, sections: Sections) -> Self {
         Self {
             inherited,
             genesis,

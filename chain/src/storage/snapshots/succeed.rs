@@ -55,7 +55,7 @@ fn failed(path: &Path, why: &dyn std::fmt::Display) -> SuccessionError {
 }
 
 /// Whether all parts of a snapshot are present and match its index.
-fn is_whole(found: &Snapshots, snapshot: &LocalSnapshot) -> bool {
+fn is_complete(found: &Snapshots, snapshot: &LocalSnapshot) -> bool {
     snapshot
         .index
         .parts
@@ -79,7 +79,7 @@ pub fn succeed(
     let first = LightClient::new(old).map_err(|e| failed(genesis, &e))?;
     let found = Snapshots::read(snapshots, u64::MAX).map_err(|e| failed(snapshots, &e))?;
     let is_good = |snapshot: &&Arc<LocalSnapshot>| {
-        snapshot.check(first.clone()).is_ok() && is_whole(&found, snapshot)
+        snapshot.check(first.clone()).is_ok() && is_complete(&found, snapshot)
     };
     let all = found.all();
     let newest = all.iter().rev().find(is_good);
@@ -93,7 +93,12 @@ pub fn succeed(
             fs::copy(found.path(&file), directory.join(file.to_string()))?;
         }
         let index = wmall_ledger::encode(&**newest);
-        Ok::<_, SnapshotError>(write_durably(&directory, &newest.name(), &index, 0o644)?)
+        Ok::<_, SnapshotError>(write_durably(
+            &directory,
+            &newest.index_file_name(),
+            &index,
+            0o644,
+        )?)
     };
     copy().map_err(|e| failed(&directory, &e))?;
 
@@ -113,7 +118,7 @@ pub fn check_succession(
     directory: &Path,
     old: Option<&Genesis>,
 ) -> Result<Option<Sequence>, SuccessionError> {
-    let inherited = Inherited::find(genesis, directory)?;
+    let inherited = InheritedSnapshot::find(genesis, directory)?;
     if let Some(old) = old {
         let named = genesis
             .predecessor
@@ -124,7 +129,7 @@ pub fn check_succession(
         }
     }
 
-    let Some(Inherited {
+    let Some(InheritedSnapshot {
         snapshots,
         snapshot,
     }) = inherited
@@ -133,7 +138,7 @@ pub fn check_succession(
     };
 
     let path = directory.join(PREDECESSOR);
-    if !is_whole(&snapshots, &snapshot) {
+    if !is_complete(&snapshots, &snapshot) {
         let checkpoint = snapshot.checkpoint.checkpoint.digest();
         return Err(SuccessionError::NoState {
             path: path.display().to_string(),
@@ -150,12 +155,12 @@ pub fn check_succession(
 }
 
 /// The predecessor's snapshot, which is the initial state of a successor chain.
-pub(crate) struct Inherited {
+pub(crate) struct InheritedSnapshot {
     snapshots: Snapshots,
     snapshot: Arc<LocalSnapshot>,
 }
 
-impl Inherited {
+impl InheritedSnapshot {
     pub(super) fn checkpoint(&self) -> &Checkpoint {
         &self.snapshot.checkpoint.checkpoint
     }
@@ -173,7 +178,7 @@ impl Inherited {
         let directory = directory.join(PREDECESSOR);
         let snapshots =
             Snapshots::read(&directory, u64::MAX).map_err(|e| failed(&directory, &e))?;
-        let is_it = |snapshot: &Arc<LocalSnapshot>| {
+        let matches_genesis = |snapshot: &Arc<LocalSnapshot>| {
             let checkpoint = &snapshot.checkpoint.checkpoint;
             checkpoint.digest().0 == predecessor.checkpoint
                 && snapshot.index.check(checkpoint).is_ok()
@@ -185,7 +190,7 @@ impl Inherited {
         let snapshot = snapshots
             .all()
             .into_iter()
-            .find(is_it)
+            .find(matches_genesis)
             .ok_or_else(missing)?;
 
         Ok(Some(Self {
@@ -202,7 +207,7 @@ impl Inherited {
     }
 }
 
-impl State for Inherited {
+impl State for InheritedSnapshot {
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
         Ok(self.entries(*key..=*key, 1)?.pop().map(|(_, value)| value))
     }

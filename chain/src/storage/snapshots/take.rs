@@ -74,7 +74,7 @@ fn take_parts(
             })?;
             let root = range_root(&range, leaves.iter().map(|(key, value)| (key, value)));
             let part = SnapshotPart {
-                file: ended(file)?,
+                file: join_writer(file)?,
                 root,
                 leaves: leaves.len() as u64,
             };
@@ -84,11 +84,11 @@ fn take_parts(
 
     std::thread::scope(|scope| {
         let mut parts = Vec::new();
-        let mut keeping = None;
+        let mut writer = None;
         let mut finish = |part: CutPart| {
             let keep = &keep;
-            parts.extend(keeping.take().map(ended).transpose()?);
-            keeping = Some(Builder::new().spawn_scoped(scope, move || keep(part))?);
+            parts.extend(writer.take().map(join_writer).transpose()?);
+            writer = Some(Builder::new().spawn_scoped(scope, move || keep(part))?);
             Ok::<_, SnapshotError>(())
         };
 
@@ -100,12 +100,14 @@ fn take_parts(
         }
 
         cutter.finish().into_iter().try_for_each(&mut finish)?;
-        parts.extend(keeping.map(ended).transpose()?);
+        parts.extend(writer.map(join_writer).transpose()?);
         Ok(parts)
     })
 }
 
-fn ended<T>(thread: ScopedJoinHandle<'_, Result<T, SnapshotError>>) -> Result<T, SnapshotError> {
+fn join_writer<T>(
+    thread: ScopedJoinHandle<'_, Result<T, SnapshotError>>,
+) -> Result<T, SnapshotError> {
     thread.join().unwrap_or_else(|_| {
         Err(std::io::Error::other("the thread that writes a snapshot part panicked").into())
     })

@@ -234,7 +234,7 @@ mod tests {
 
     static COMMAND: LazyLock<clap::Command> = LazyLock::new(crate::args::command);
     /// The command definition, with the global options copied into each subcommand.
-    static BUILT: LazyLock<clap::Command> = LazyLock::new(|| {
+    static BUILT_COMMAND: LazyLock<clap::Command> = LazyLock::new(|| {
         let mut command = COMMAND.clone();
         command.build();
         command
@@ -323,7 +323,7 @@ mod tests {
     /// Asserts that the subcommands and options in `line` exist. A command quoted in prose may omit arguments
     /// or list alternatives, so it is not parsed in full.
     fn assert_words_are_known(line: &str) {
-        let mut command = &*BUILT;
+        let mut command = &*BUILT_COMMAND;
         let mut is_value = false;
         for word in line
             .split_whitespace()
@@ -364,8 +364,8 @@ mod tests {
     fn documented_commands_parse() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut count = 0;
-        for folder in ["", "docs", "docs/guides", "deploy/helm"] {
-            for entry in std::fs::read_dir(root.join(folder)).unwrap() {
+        for dir in ["", "docs", "docs/guides", "deploy/helm"] {
+            for entry in std::fs::read_dir(root.join(dir)).unwrap() {
                 let path = entry.unwrap().path();
                 if path.extension().is_none_or(|extension| extension != "md") {
                     continue;

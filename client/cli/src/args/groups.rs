@@ -2,14 +2,14 @@
 
 use clap::Command;
 
-struct Group {
+struct CommandGroup {
     title: &'static str,
     commands: &'static [&'static str],
     example: &'static str,
 }
 
-const GROUPS: &[Group] = &[
-    Group {
+const GROUPS: &[CommandGroup] = &[
+    CommandGroup {
         title: "For users of the store",
         commands: &[
             "put",
@@ -29,12 +29,12 @@ const GROUPS: &[Group] = &[
         ],
         example: "wmall put block.dat blocks/2026/",
     },
-    Group {
+    CommandGroup {
         title: "For users of the chain and validator operators",
         commands: &["chain", "asset", "explorer", "validator"],
         example: "wmall chain transfer --key alice.key $ACCOUNT 100",
     },
-    Group {
+    CommandGroup {
         title: "For merchants and their customers",
         commands: &[
             "wallet",
@@ -52,12 +52,12 @@ const GROUPS: &[Group] = &[
         ],
         example: "wmall points import sales.csv --per 1.00 --key shop.key",
     },
-    Group {
+    CommandGroup {
         title: "For holders of WMALL and members of the association",
         commands: &["equity", "market", "gov", "evm"],
         example: "wmall market buy WMALL --amount 1000 --price 0.25 --key alice.key",
     },
-    Group {
+    CommandGroup {
         title: "For privacy",
         commands: &[
             "seal",
@@ -69,7 +69,7 @@ const GROUPS: &[Group] = &[
         ],
         example: "wmall private put invoices invoice.pdf --key shop.key",
     },
-    Group {
+    CommandGroup {
         title: "For ops teams",
         commands: &[
             "status",
@@ -84,7 +84,7 @@ const GROUPS: &[Group] = &[
         ],
         example: "wmall health",
     },
-    Group {
+    CommandGroup {
         title: "For node operators",
         commands: &[
             "cluster",
@@ -106,7 +106,7 @@ const GROUPS: &[Group] = &[
         ],
         example: "wmall node drain data-1 --wait",
     },
-    Group {
+    CommandGroup {
         title: "For developers",
         commands: &["devnet", "contract", "schemas", "completions", "man"],
         example: "wmall devnet up --dir net --validators 4 --detach",
@@ -117,7 +117,7 @@ const GROUPS: &[Group] = &[
 pub(super) fn with_grouped_help(root: Command) -> Command {
     let heading = *root.get_styles().get_header();
     let mut text = String::new();
-    for Group {
+    for CommandGroup {
         title,
         commands,
         example,
@@ -154,7 +154,7 @@ pub(super) fn with_short_help(root: Command) -> Command {
     const PER_LINE: usize = 9;
     let heading = *root.get_styles().get_header();
     let mut text = String::new();
-    for Group {
+    for CommandGroup {
         title, commands, ..
     } in GROUPS
     {
@@ -197,7 +197,7 @@ mod tests {
         all.sort_unstable();
         assert_eq!(grouped, all);
 
-        for Group { example, .. } in GROUPS {
+        for CommandGroup { example, .. } in GROUPS {
             root.clone()
                 .try_get_matches_from(example.replace("$ACCOUNT", &"0".repeat(64)).split(' '))
                 .unwrap();

@@ -100,17 +100,17 @@ fn parse_with_help() -> Args {
 
     let found = command.try_get_matches_from_mut(std::env::args_os());
     let args = found.and_then(|found| Args::from_arg_matches(&found));
-    args.unwrap_or_else(|error| refuse(&error.format(&mut command)))
+    args.unwrap_or_else(|error| exit_with_usage(&error.format(&mut command)))
 }
 
 /// Prints the help, or a usage error in the requested output format, and exits.
-fn refuse(error: &clap::Error) -> ! {
+fn exit_with_usage(error: &clap::Error) -> ! {
     let words = Vec::from_iter(
         std::env::args_os()
             .skip(1)
             .map(|word| word.to_string_lossy().into_owned()),
     );
-    let format = wanted_format(words.iter().cloned());
+    let format = requested_format(words.iter().cloned());
 
     if error.kind() == ErrorKind::InvalidSubcommand
         && let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand)
@@ -149,7 +149,7 @@ fn refuse(error: &clap::Error) -> ! {
 }
 
 /// Extracts the value of `--output` from a command line that failed to parse.
-fn wanted_format(words: impl Iterator<Item = String>) -> Format {
+fn requested_format(words: impl Iterator<Item = String>) -> Format {
     let words: Vec<String> = words.collect();
     let value = |(at, word): (usize, &String)| match word.as_str() {
         "-o" | "--output" => words.get(at + 1).cloned(),
@@ -460,7 +460,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_consistent() {
+    fn command_definition_is_consistent() {
         command().debug_assert();
     }
 
@@ -477,7 +477,7 @@ mod tests {
             ("-ojsonl nonsense", Format::Jsonl),
         ] {
             assert_eq!(
-                wanted_format(line.split(' ').map(String::from)),
+                requested_format(line.split(' ').map(String::from)),
                 format,
                 "{line}"
             );

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hints_of_result_codes_name_existing_commands_and_options() {
+    fn error_hints_name_real_commands_and_options() {
         let root = crate::args::command();
         let all = all_commands(&root);
         let quoted = wmall_chain_runtime::result_codes()

@@ -21,7 +21,7 @@ pub(crate) struct Consent {
 /// Returns whether to run the operation. A dry run returns false, or the error that the operation would fail
 /// with. At a terminal the user is prompted unless `--yes` was given. Without a terminal the operation
 /// proceeds unprompted.
-pub(crate) async fn given(
+pub(crate) async fn should_proceed(
     consent: Consent,
     store: &Client,
     operation: &Operation,
@@ -37,17 +37,17 @@ pub(crate) async fn given(
 
     // Report a rejection before prompting the user.
     store.dry_run(operation.clone()).await?;
-    at_a_terminal(false, what).await.map(|()| true)
+    confirm_if_interactive(false, what).await.map(|()| true)
 }
 
 /// Asks for confirmation, unless `yes` is set or there is no terminal.
-pub(crate) async fn at_a_terminal(yes: bool, what: &str) -> Result<(), Failure> {
-    explicit(yes || !std::io::stdin().is_terminal(), what, "").await
+pub(crate) async fn confirm_if_interactive(yes: bool, what: &str) -> Result<(), Failure> {
+    require_confirmation(yes || !std::io::stdin().is_terminal(), what, "").await
 }
 
 /// Asks for confirmation of a step that may lose acknowledged data. Without a terminal and without `--yes`,
 /// prints `what` and rejects the step.
-pub(crate) async fn explicit(yes: bool, what: &str, hint: &str) -> Result<(), Failure> {
+pub(crate) async fn require_confirmation(yes: bool, what: &str, hint: &str) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }

@@ -41,7 +41,7 @@ impl Context {
 
     /// Loads the client configuration.
     pub(crate) fn client_config(&self) -> Result<ClientConfig, Failure> {
-        ClientConfig::load(&self.config_file()?).map_err(unconfigured)
+        ClientConfig::load(&self.config_file()?).map_err(config_failure)
     }
 
     pub(crate) fn config_file(&self) -> Result<PathBuf, Failure> {
@@ -67,17 +67,17 @@ impl Context {
 
     /// Connects to the configured cluster.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
-        Ok(Client::connect(&self.timed_config()?).await?)
+        Ok(Client::connect(&self.config_with_timeout()?).await?)
     }
 
     /// Like [`Self::connect`], but succeeds even if the cluster is unreachable.
     pub(crate) async fn open(&self) -> Result<Client, Failure> {
-        Ok(Client::open(&self.timed_config()?).await?)
+        Ok(Client::open(&self.config_with_timeout()?).await?)
     }
 
-    fn timed_config(&self) -> Result<ClientConfig, Failure> {
+    fn config_with_timeout(&self) -> Result<ClientConfig, Failure> {
         let mut config =
-            ClientConfig::load_for_store(&self.config_file()?).map_err(unconfigured)?;
+            ClientConfig::load_for_store(&self.config_file()?).map_err(config_failure)?;
         if let Some(timeout) = self.timeout {
             config.timeout_ms = timeout.as_millis() as u64;
         }
@@ -98,7 +98,7 @@ fn default_config() -> Result<PathBuf, Failure> {
 
 /// Converts a configuration error to a failure. If the file is missing, the hint tells a new user
 /// how to get one.
-fn unconfigured(error: ConfigError) -> Failure {
+fn config_failure(error: ConfigError) -> Failure {
     let is_missing =
         matches!(&error, ConfigError::Read { source, .. } if source.kind() == ErrorKind::NotFound);
     let hint = "name your client.toml with --config or WMALL_CONFIG. To get one, join a cluster with `wmall user init` \

@@ -70,9 +70,9 @@ pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     written.map_err(|e| Failure::local(format!("cannot write {}", file.display()), &e))
 }
 
-pub(crate) fn create_directory(folder: &Path) -> Result<(), Failure> {
-    let made = std::fs::create_dir_all(folder);
-    made.map_err(|e| Failure::local(format!("cannot create {}", folder.display()), &e))
+pub(crate) fn create_directory(directory: &Path) -> Result<(), Failure> {
+    let created = std::fs::create_dir_all(directory);
+    created.map_err(|e| Failure::local(format!("cannot create {}", directory.display()), &e))
 }
 
 /// Replaces a file atomically, so that an interrupted command leaves the old content.

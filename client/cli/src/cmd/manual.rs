@@ -15,7 +15,7 @@ pub(crate) fn completions(shell: clap_complete::Shell) -> Result<(), Failure> {
 }
 
 /// Writes a manual page for each command to `dir`.
-pub(crate) fn pages(dir: &Path) -> Result<(), Failure> {
+pub(crate) fn write_pages(dir: &Path) -> Result<(), Failure> {
     let written =
         std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command(), dir));
     written.map_err(|e| Failure::local(dir.display(), &e))

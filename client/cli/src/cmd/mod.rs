@@ -55,7 +55,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     };
 
     // Nodes and daemons set up logging from their own configuration.
-    let is_role = matches!(
+    let is_node_command = matches!(
         command,
         Command::MetadataNode(_)
             | Command::DataNode(_)
@@ -63,7 +63,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             | Command::Gateway(_)
     ) || matches!(&command, Command::Evm(Lazy(command)) if command.is_daemon());
     let mut span = Span::none();
-    if !is_role {
+    if !is_node_command {
         let quiet_logs = wmall_runtime::logging::LogConfig {
             filter: "warn,openraft=error,quinn=error".into(),
             ..wmall_runtime::logging::LogConfig::default()
@@ -81,16 +81,16 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     dispatch(&context, command).instrument(span).await
 }
 
-type Running<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
+type CommandFuture<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
 
 /// Boxes a command's future, creating it in a separate stack frame. In an unoptimised build, a
 /// single frame for the futures of all commands would take megabytes, and every poll would touch
 /// that memory.
-fn boxed<'a>(command: impl AsyncFnOnce() -> Result<(), Failure> + 'a) -> Running<'a> {
+fn boxed<'a>(command: impl AsyncFnOnce() -> Result<(), Failure> + 'a) -> CommandFuture<'a> {
     Box::pin(async move { command().await })
 }
 
-fn dispatch(context: &Context, command: Command) -> Running<'_> {
+fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
     match command {
         Command::Put(args) => boxed(async move || transfer::put(context, args).await),
         Command::Get(args) => boxed(async move || transfer::get(context, args).await),
@@ -144,10 +144,10 @@ fn dispatch(context: &Context, command: Command) -> Running<'_> {
         Command::User(Lazy(command)) => boxed(async move || identity::user(context, command).await),
         Command::Audit(args) => boxed(async move || audit::audit(context, &args).await),
         Command::Proof(args) => {
-            boxed(async move || proof::make(context, args.cid, args.chunk).await)
+            boxed(async move || proof::create_proof(context, args.cid, args.chunk).await)
         }
         Command::VerifyProof(args) => {
-            boxed(async move || proof::check(&args.proof, args.cid, args.data.as_deref()))
+            boxed(async move || proof::verify_proof(&args.proof, args.cid, args.data.as_deref()))
         }
         Command::Meta(Lazy(command)) => boxed(async move || meta::run(context, command).await),
         Command::Cluster(Lazy(command)) => boxed(async move || cluster_init::cluster(command)),
@@ -245,7 +245,7 @@ fn dispatch(context: &Context, command: Command) -> Running<'_> {
             markdown: true,
         } => boxed(async move || reference::write(&dir)),
         Command::Man { dir, .. } => boxed(async move || {
-            manual::pages(&dir).inspect(|()| {
+            manual::write_pages(&dir).inspect(|()| {
                 context.confirm(format!("wrote the manual pages to {}", dir.display()))
             })
         }),

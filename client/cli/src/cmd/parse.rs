@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges() {
+    fn byte_ranges_are_parsed() {
         assert_eq!(parse_range("0-99"), Ok((0, Some(99))));
         assert_eq!(parse_range("5-"), Ok((5, None)));
         assert!(

@@ -49,7 +49,7 @@ fn table<const N: usize>(
 
 /// Lists the name, fields and description of each variant in an enum's schema. A struct is listed
 /// as a single unnamed variant.
-fn variants(schema: &Value) -> Vec<[String; 3]> {
+fn variant_rows(schema: &Value) -> Vec<[String; 3]> {
     let keys = |object: &Value| {
         Vec::from_iter(
             object["properties"]
@@ -67,18 +67,20 @@ fn variants(schema: &Value) -> Vec<[String; 3]> {
             .to_string()
     };
 
-    let variant = |one: &Value| match one["properties"]
+    let variant = |variant_schema: &Value| match variant_schema["properties"]
         .as_object()
         .and_then(|all| all.values().next())
     {
-        Some(value) if value.get("properties").is_none() => {
-            [keys(one), "one value".into(), about(one)]
-        }
-        Some(fields) => [keys(one), keys(fields), about(one)],
+        Some(value) if value.get("properties").is_none() => [
+            keys(variant_schema),
+            "one value".into(),
+            about(variant_schema),
+        ],
+        Some(fields) => [keys(variant_schema), keys(fields), about(variant_schema)],
         None => [
-            one["const"].to_string().replace('"', "`"),
+            variant_schema["const"].to_string().replace('"', "`"),
             String::new(),
-            about(one),
+            about(variant_schema),
         ],
     };
 
@@ -92,7 +94,7 @@ fn variants(schema: &Value) -> Vec<[String; 3]> {
     }
 }
 
-fn commands() -> String {
+fn commands_page() -> String {
     let root = crate::args::command();
     let section = |level: usize, name: String, command: &clap::Command| {
         let help = command
@@ -113,7 +115,7 @@ fn commands() -> String {
     section(2, "wmall".into(), &root) + &String::from_iter(others)
 }
 
-fn modules() -> String {
+fn modules_page() -> String {
     let mut generator = SchemaGenerator::default();
     let schemas = wmall_chain_runtime::schemas(&mut generator);
     let mut all = Vec::from_iter(schemas["modules"].as_object().into_iter().flatten());
@@ -133,7 +135,7 @@ fn modules() -> String {
                 .and_then(|path| generator.definitions().get(path.rsplit('/').next()?));
             page += &table(
                 [kind, "fields", "description"],
-                variants(named.unwrap_or(&module[kind])),
+                variant_rows(named.unwrap_or(&module[kind])),
             );
         }
     }
@@ -141,15 +143,15 @@ fn modules() -> String {
     page
 }
 
-fn parameters() -> String {
-    let rows = Modules.parameters().iter().map(|one| {
-        let (min, max) = one.range;
+fn parameters_page() -> String {
+    let rows = Modules.parameters().iter().map(|parameter| {
+        let (min, max) = parameter.range;
         [
-            format!("`{}`", one.name),
-            one.default.to_string(),
+            format!("`{}`", parameter.name),
+            parameter.default.to_string(),
             format!("{min} to {max}"),
-            one.since.to_string(),
-            one.about.into(),
+            parameter.since.to_string(),
+            parameter.about.into(),
         ]
     });
 
@@ -159,17 +161,17 @@ fn parameters() -> String {
         + &table(["parameter", "default", "range", "since protocol", "meaning"], rows)
 }
 
-fn errors() -> String {
-    let of_store = variants(schemars::schema_for!(ErrorCode).as_value())
+fn errors_page() -> String {
+    let of_store = variant_rows(schemars::schema_for!(ErrorCode).as_value())
         .into_iter()
         .map(|[name, _, about]| [name, about]);
-    let of_ledger = result_codes().iter().map(|one| {
+    let of_ledger = result_codes().iter().map(|result| {
         [
-            one.code.to_string(),
-            format!("`{}`", one.name),
-            format!("`{}`", one.error_code),
-            one.meaning.to_string(),
-            one.hint.into(),
+            result.code.to_string(),
+            format!("`{}`", result.name),
+            format!("`{}`", result.error_code),
+            result.meaning.to_string(),
+            result.hint.into(),
         ]
     });
 
@@ -192,10 +194,10 @@ fn errors() -> String {
 
 pub(super) fn write(directory: &Path) -> Result<(), Failure> {
     for (title, page) in [
-        ("Commands", commands()),
-        ("Modules", modules()),
-        ("Parameters", parameters()),
-        ("Errors", errors()),
+        ("Commands", commands_page()),
+        ("Modules", modules_page()),
+        ("Parameters", parameters_page()),
+        ("Errors", errors_page()),
     ] {
         let file = directory.join(format!("{}.md", title.to_lowercase()));
         let written = std::fs::create_dir_all(directory)
@@ -209,10 +211,10 @@ pub(super) fn write(directory: &Path) -> Result<(), Failure> {
 mod tests {
     use super::*;
 
-    fn source_below(path: &Path) -> String {
+    fn read_all_sources(path: &Path) -> String {
         match std::fs::read_dir(path) {
             Ok(entries) => entries
-                .map(|entry| source_below(&entry.unwrap().path()))
+                .map(|entry| read_all_sources(&entry.unwrap().path()))
                 .collect(),
             Err(_) => std::fs::read_to_string(path).unwrap(),
         }
@@ -220,7 +222,7 @@ mod tests {
 
     #[test]
     fn reference_lists_every_literal_error_code() {
-        let source = source_below(Path::new("src"));
+        let source = read_all_sources(Path::new("src"));
         let codes: Vec<&str> = ["Failure::new", "Failure::check", "Self::new", "Self::check"]
             .iter()
             .flat_map(|constructor| source.split(constructor))
@@ -234,7 +236,7 @@ mod tests {
             .collect();
         assert!(codes.contains(&"old_format"));
 
-        let page = errors();
+        let page = errors_page();
         for code in codes {
             assert!(
                 page.contains(&format!("`{code}`")),
@@ -245,11 +247,11 @@ mod tests {
 
     #[test]
     fn reference_names_every_entry() {
-        assert!(commands().contains("#### wmall chain key new\n"));
-        assert!(parameters().contains("| `mall.fee_bps` | 200 | 0 to 2000 | 3 |"));
+        assert!(commands_page().contains("#### wmall chain key new\n"));
+        assert!(parameters_page().contains("| `mall.fee_bps` | 200 | 0 to 2000 | 3 |"));
         for (page, row) in [
-            (modules(), "| `void` | `hold` |"),
-            (errors(), "| 20 | `insufficient_balance` |"),
+            (modules_page(), "| `void` | `hold` |"),
+            (errors_page(), "| 20 | `insufficient_balance` |"),
         ] {
             assert!(
                 page.contains(row) && !page.contains("| null") && !page.contains("`]"),

@@ -11,7 +11,7 @@ use crate::exit::Failure;
 use crate::output::{bytes, printable, table, time};
 
 /// Formats the non-zero counts per redundancy grade on one line.
-pub(crate) fn grades(counts: &GradeCounts) -> String {
+pub(crate) fn format_grades(counts: &GradeCounts) -> String {
     let part = |grade: &Grade| match counts.get(*grade) {
         0 => None,
         n => Some(format!("{n} {}", grade.as_str())),
@@ -25,15 +25,15 @@ pub(crate) fn grades(counts: &GradeCounts) -> String {
 }
 
 /// Formats the current redundancy grades, and the grades if the node in `view.lost` failed.
-pub(crate) fn now_and_without(view: &GradesView) -> String {
+pub(crate) fn format_grades_view(view: &GradesView) -> String {
     let without = match &view.lost {
-        Some(node) => format!("\nwithout {node}: {}", grades(&view.without)),
+        Some(node) => format!("\nwithout {node}: {}", format_grades(&view.without)),
         None => String::new(),
     };
-    format!("chunks now: {}{without}", grades(&view.now))
+    format!("chunks now: {}{without}", format_grades(&view.now))
 }
 
-pub(crate) fn disks(nodes: &[NodeStatus]) -> String {
+pub(crate) fn disk_table(nodes: &[NodeStatus]) -> String {
     let state = |d: &DiskStatus| match d {
         d if d.quarantined => "quarantined",
         d if d.failed => "failed",
@@ -72,7 +72,7 @@ pub(crate) fn disks(nodes: &[NodeStatus]) -> String {
     table(&columns, all.map(row))
 }
 
-pub(crate) fn nodes(nodes: &[NodeStatus]) -> String {
+pub(crate) fn node_table(nodes: &[NodeStatus]) -> String {
     table(
         &[
             "data node",
@@ -121,7 +121,7 @@ pub(crate) async fn fetch_status(context: &Context) -> Result<ClusterStatus, Fai
     Ok(status)
 }
 
-pub(crate) fn describe(summary: &SnapshotSummary) -> String {
+pub(crate) fn describe_snapshot(summary: &SnapshotSummary) -> String {
     let SnapshotSummary {
         cluster,
         index,

@@ -35,21 +35,21 @@ use super::objects::inspect;
 use crate::exit::Failure;
 
 /// Collects the output schemas of the commands, and the definitions that they share.
-struct Outputs {
+struct OutputSchemas {
     definitions: SchemaGenerator,
     /// Output schemas by command name. A command has several if its output depends on its options.
-    of_command: Map<String, Value>,
+    by_command: Map<String, Value>,
 }
 
-impl Outputs {
+impl OutputSchemas {
     /// Registers `T` as an output type of each of `commands`.
     fn add<T: JsonSchema>(&mut self, commands: &[&str]) {
         for command in commands {
             let schema: Value = self.definitions.subschema_for::<T>().into();
-            match self.of_command.get_mut(*command) {
+            match self.by_command.get_mut(*command) {
                 None => {
                     _ = self
-                        .of_command
+                        .by_command
                         .insert(command.to_string(), json!({ "anyOf": [schema] }))
                 }
                 Some(known) => known["anyOf"]
@@ -67,21 +67,21 @@ fn document() -> Value {
     let definitions = SchemaSettings::draft2020_12()
         .for_serialize()
         .into_generator();
-    let mut all = Outputs {
+    let mut all = OutputSchemas {
         definitions,
-        of_command: Map::new(),
+        by_command: Map::new(),
     };
 
     all.add::<Failure>(&["error"]);
     all.add::<LogLine>(&["log"]);
-    of_actions(&mut all, &crate::args::command(), "");
-    of_store(&mut all);
-    of_operators(&mut all);
-    of_chain(&mut all);
-    of_loyalty(&mut all);
-    of_equity_and_mall(&mut all);
-    of_privacy(&mut all);
-    of_extensions(&mut all);
+    add_action_outputs(&mut all, &crate::args::command(), "");
+    add_store_outputs(&mut all);
+    add_operator_outputs(&mut all);
+    add_chain_outputs(&mut all);
+    add_loyalty_outputs(&mut all);
+    add_equity_and_mall_outputs(&mut all);
+    add_privacy_outputs(&mut all);
+    add_extension_outputs(&mut all);
 
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
@@ -90,7 +90,7 @@ fn document() -> Value {
              Later releases may add fields, but do not remove any.",
         "type": "object",
         "additionalProperties": false,
-        "properties": all.of_command,
+        "properties": all.by_command,
         "$defs": all.definitions.take_definitions(true),
     })
 }
@@ -122,7 +122,7 @@ pub(crate) fn text() -> String {
 
 /// Registers the outputs of `command` and its subcommands that send a transaction or draft a
 /// decision. Such commands are recognised by their options.
-fn of_actions(all: &mut Outputs, command: &clap::Command, name: &str) {
+fn add_action_outputs(all: &mut OutputSchemas, command: &clap::Command, name: &str) {
     let has = |option: &str| {
         command
             .get_arguments()
@@ -144,7 +144,7 @@ fn of_actions(all: &mut Outputs, command: &clap::Command, name: &str) {
     }
 
     for inner in command.get_subcommands() {
-        of_actions(
+        add_action_outputs(
             all,
             inner,
             format!("{name} {}", inner.get_name()).trim_start(),
@@ -152,7 +152,7 @@ fn of_actions(all: &mut Outputs, command: &clap::Command, name: &str) {
     }
 }
 
-fn of_store(all: &mut Outputs) {
+fn add_store_outputs(all: &mut OutputSchemas) {
     all.add::<PutSummary>(&["put"]);
     all.add::<super::objects::seal::Reader>(&["seal key"]);
     all.add::<super::objects::seal::Sealing>(&["seal show", "seal accept"]);
@@ -173,7 +173,7 @@ fn of_store(all: &mut Outputs) {
     all.add::<Vec<NodeView>>(&["devnet status"]);
 }
 
-fn of_operators(all: &mut Outputs) {
+fn add_operator_outputs(all: &mut OutputSchemas) {
     all.add::<super::cluster::status::ShownStatus>(&["status"]);
     all.add::<Vec<Diagnosed>>(&["health"]);
     all.add::<Vec<doctor::Check>>(&["doctor"]);
@@ -220,7 +220,7 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Vec<AuditRecord>>(&["audit"]);
     all.add::<wmall_transfer::migrate::MigrationSummary>(&["migrate"]);
     all.add::<upgrade::Releases>(&["upgrade status"]);
-    all.add::<Vec<upgrade::Check>>(&["upgrade preflight"]);
+    all.add::<Vec<upgrade::PreflightCheck>>(&["upgrade preflight"]);
     all.add::<Vec<MemberStatus>>(&["meta member ls"]);
     all.add::<Vec<SnapshotInfo>>(&["meta snapshot ls"]);
     all.add::<SnapshotSummary>(&["meta snapshot save", "meta snapshot verify"]);
@@ -239,7 +239,7 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Vec<Setting>>(&roles);
 }
 
-fn of_chain(all: &mut Outputs) {
+fn add_chain_outputs(all: &mut OutputSchemas) {
     all.add::<status::ChainStatus>(&["chain status"]);
     all.add::<receipt::Done>(&["chain tx", "chain reference"]);
     all.add::<transaction::Ordered>(&["chain tx", "chain reference"]);
@@ -256,42 +256,42 @@ fn of_chain(all: &mut Outputs) {
     all.add::<wmall_chain_runtime::recovery::Protection>(&["chain recovery show"]);
     all.add::<BlockView>(&["chain block"]);
     all.add::<Vec<IngestedFile>>(&["chain ingest"]);
-    all.add::<Vec<history::Entry>>(&["chain history"]);
+    all.add::<Vec<history::HistoryEntry>>(&["chain history"]);
     all.add::<history::Statement>(&["chain statement"]);
     all.add::<super::chain::positions::ShownPositions>(&["chain positions"]);
     all.add::<super::chain::verify::Verified>(&["chain verify"]);
     all.add::<Audited>(&["chain audit"]);
-    all.add::<key::Shown>(&[
+    all.add::<key::KeySummary>(&[
         "chain key new",
         "chain key show",
         "chain key export",
         "chain key import",
     ]);
-    all.add::<Vec<asset::Shown>>(&["asset ls"]);
-    all.add::<asset::Shown>(&["asset show"]);
+    all.add::<Vec<asset::AssetSummary>>(&["asset ls"]);
+    all.add::<asset::AssetSummary>(&["asset show"]);
     all.add::<wmall_chain_runtime::payments::OpenHold>(&["chain hold show"]);
-    all.add::<Vec<hold::Listed>>(&["chain hold ls"]);
+    all.add::<Vec<hold::ListedHold>>(&["chain hold ls"]);
     all.add::<council::AllParameters>(&["chain council parameters"]);
 }
 
-fn of_loyalty(all: &mut Outputs) {
+fn add_loyalty_outputs(all: &mut OutputSchemas) {
     all.add::<Vec<members::Member>>(&["member ls"]);
     all.add::<members::Member>(&["member show"]);
     all.add::<Vec<members::Staff>>(&["member staff ls"]);
-    all.add::<Vec<program::Shown>>(&["points ls"]);
-    all.add::<program::Shown>(&["points show"]);
-    all.add::<customers::Balance>(&["points balance"]);
+    all.add::<Vec<program::MerchantPoints>>(&["points ls"]);
+    all.add::<program::MerchantPoints>(&["points show"]);
+    all.add::<customers::PointsBalance>(&["points balance"]);
     all.add::<till::Imported>(&["points import"]);
     all.add::<super::loyalty::connector::OpeningBalances>(&["points connector opening"]);
     all.add::<wmall_till::Comparison>(&["points connector compare"]);
     all.add::<super::loyalty::reserve::ShownBacking>(&["reserve show"]);
     all.add::<Vec<reserve::Withdrawal>>(&["reserve withdrawals"]);
     all.add::<exchange::Quote>(&["exchange quote"]);
-    all.add::<Vec<statement::Shown>>(&["settlement ls", "settlement disputes"]);
-    all.add::<statement::Shown>(&["settlement show", "settlement verify"]);
+    all.add::<Vec<statement::ShownSettlement>>(&["settlement ls", "settlement disputes"]);
+    all.add::<statement::ShownSettlement>(&["settlement show", "settlement verify"]);
 }
 
-fn of_extensions(all: &mut Outputs) {
+fn add_extension_outputs(all: &mut OutputSchemas) {
     use super::extensions::{contract, evm_options, evm_status, scenario};
     use wmall_chain_runtime::contracts;
     all.add::<Vec<contracts::Contract>>(&["contract ls"]);
@@ -313,7 +313,7 @@ fn of_extensions(all: &mut Outputs) {
     all.add::<Vec<Setting>>(&["evm signer show-config", "evm gateway show-config"]);
 }
 
-fn of_privacy(all: &mut Outputs) {
+fn add_privacy_outputs(all: &mut OutputSchemas) {
     use super::privacy::{bridge, channel, credential, hidden, private};
     all.add::<Vec<channel::Channel>>(&["channel ls"]);
     all.add::<bridge::Bridges>(&["bridge ls"]);
@@ -327,16 +327,16 @@ fn of_privacy(all: &mut Outputs) {
     all.add::<hidden::Audit>(&["hidden audit"]);
 }
 
-fn of_equity_and_mall(all: &mut Outputs) {
+fn add_equity_and_mall_outputs(all: &mut OutputSchemas) {
     use super::equity::{proposals, shares, storage};
     all.add::<super::chain::draft::Draft>(&["chain draft show", "chain draft sign"]);
-    all.add::<shares::Shown>(&["equity show"]);
+    all.add::<shares::ShownEquity>(&["equity show"]);
     all.add::<shares::Claimable>(&["equity earnings"]);
     all.add::<Vec<market::Order>>(&["market orders"]);
     all.add::<market::Book>(&["market book"]);
     all.add::<[market::TreasuryQuote; 2]>(&["market treasury"]);
     all.add::<mall::Shop>(&["mall shop"]);
-    all.add::<super::mall::catalogue::Imported>(&["mall import"]);
+    all.add::<super::mall::catalogue::ImportedCatalogue>(&["mall import"]);
     all.add::<Vec<mall::Offer>>(&["mall ls", "mall search", "data together"]);
     all.add::<super::mall::catalogue::ShownProduct>(&["mall product"]);
     all.add::<wmall_till::SalesReport>(&["mall sales"]);
@@ -344,7 +344,7 @@ fn of_equity_and_mall(all: &mut Outputs) {
     all.add::<Vec<mall::Group>>(&["mall report show"]);
     all.add::<super::mall::order::ShownOrder>(&["order show"]);
     all.add::<Vec<mall::Order>>(&["order ls"]);
-    all.add::<super::mall::order::Address>(&["order address"]);
+    all.add::<super::mall::order::DeliveryAddress>(&["order address"]);
     all.add::<Vec<mall::Auction>>(&["ads show", "ads ls"]);
     all.add::<super::mall::policy::ShownPolicy>(&["mall policy show"]);
     all.add::<Vec<mall::IssuedCoupon>>(&["mall coupon ls"]);
@@ -356,7 +356,7 @@ fn of_equity_and_mall(all: &mut Outputs) {
     all.add::<growth::GrowthOverview>(&["growth show"]);
     all.add::<growth::Contributor>(&["growth account"]);
     all.add::<super::equity::growth::Invitation>(&["growth invite"]);
-    all.add::<super::mall::message::Sent>(&["message send"]);
+    all.add::<super::mall::message::SentMessage>(&["message send"]);
     all.add::<Vec<wmall_mail::Letter>>(&["message ls"]);
     all.add::<wmall_mail::Contacts>(&["message contacts"]);
     all.add::<Vec<wmall_ledger::AccountId>>(&["message followers"]);
@@ -373,7 +373,7 @@ fn of_equity_and_mall(all: &mut Outputs) {
     all.add::<gov::Association>(&["gov show"]);
     all.add::<gov::VotingPower>(&["gov power"]);
     all.add::<Vec<gov::Proposal>>(&["gov proposals"]);
-    all.add::<proposals::Shown>(&["gov proposals"]);
+    all.add::<proposals::ShownProposal>(&["gov proposals"]);
     all.add::<Vec<storage::NodePeriod>>(&["node rewards"]);
 }
 
@@ -383,7 +383,7 @@ mod tests {
     use crate::args::command;
 
     #[test]
-    fn each_schema_is_of_a_command() {
+    fn every_schema_belongs_to_a_command() {
         let document = document();
         let root = command();
         let names = document["properties"].as_object().unwrap().keys();

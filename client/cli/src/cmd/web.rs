@@ -10,10 +10,10 @@ use wmall_explorer::{Explorer, ExplorerOptions, KeySource, Wallet, WalletOptions
 use wmall_ledger::AccountId;
 use wmall_runtime::tls::TlsFiles;
 
-use super::chain::account::{SignArgs, load};
+use super::chain::account::{SignArgs, load_key_file};
 use super::context::Context;
 use super::nodes::role::shutdown;
-use crate::cmd::chain::account::load_for;
+use crate::cmd::chain::account::load_key_for;
 use crate::cmd::mall::message::MailboxArgs;
 use crate::exit::Failure;
 use crate::output::line;
@@ -113,7 +113,7 @@ pub(crate) enum WalletCommand {
 }
 
 /// Opens a store client, or returns `None` if the configuration lists no metadata nodes.
-async fn store(context: &Context) -> Result<Option<Client>, Failure> {
+async fn open_store_if_configured(context: &Context) -> Result<Option<Client>, Failure> {
     if context.client_config()?.metadata.is_empty() {
         Ok(None)
     } else {
@@ -138,7 +138,7 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
             sign,
             account,
         } => {
-            let key = load(&sign.key)?;
+            let key = load_key_file(&sign.key)?;
             let invalid = || {
                 Failure::usage("this is not a challenge")
                     .hint("copy the whole text from the explorer's sign-in page")
@@ -182,9 +182,13 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
         auditors,
     };
     let stop = shutdown(exit_with_parent)?;
-    let explorer = Explorer::bind(context.chain()?, store(context).await?, options)
-        .await
-        .map_err(failed)?;
+    let explorer = Explorer::bind(
+        context.chain()?,
+        open_store_if_configured(context).await?,
+        options,
+    )
+    .await
+    .map_err(failed)?;
 
     if let Some(bucket) = mailbox_bucket {
         explorer.serve_mail(context.open().await?, bucket);
@@ -210,7 +214,7 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
     } = command;
 
     let key = match key {
-        Some(file) => KeySource::Plain(Box::new(load_for(&file, as_account)?)),
+        Some(file) => KeySource::Plain(Box::new(load_key_for(&file, as_account)?)),
         None => KeySource::Keystore(
             keystore.unwrap_or(context.config_file()?.with_file_name("wallet.pem")),
         ),
@@ -236,9 +240,13 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
         cart_directory,
     };
     let stop = shutdown(false)?;
-    let wallet = Wallet::bind(context.chain()?, store(context).await?, options)
-        .await
-        .map_err(failed)?;
+    let wallet = Wallet::bind(
+        context.chain()?,
+        open_store_if_configured(context).await?,
+        options,
+    )
+    .await
+    .map_err(failed)?;
 
     if let Some(service) = mailbox.url {
         wallet.use_mailbox(service);

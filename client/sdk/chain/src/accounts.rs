@@ -22,7 +22,7 @@ pub(crate) struct ProvenState {
 }
 
 /// The value at a key, or `None` if the key is absent, and the state against which that was proven.
-pub(crate) type Entry = (Option<Vec<u8>>, ProvenState);
+pub(crate) type ProvenEntry = (Option<Vec<u8>>, ProvenState);
 
 fn not_proven(why: impl ToString) -> ChainError {
     ChainError::NotProven(why.to_string())
@@ -61,7 +61,7 @@ impl ChainClient {
             .await
         {
             Err(why) if self.has_no_checkpoint(&why).await => {
-                let (proof, state) = self.at_genesis(|state| prove(state, id))?;
+                let (proof, state) = self.prove_at_genesis(|state| prove(state, id))?;
                 Ok((
                     proof.verify(&state.root, id).map_err(not_proven)?.1,
                     state.height,
@@ -99,7 +99,7 @@ impl ChainClient {
             Err(CallError::Call(error)) if error.code() == ApiCode::OutOfBounds as i32 => {}
             response => {
                 let view = response.map_err(failed)?;
-                let state = self.state_of(client, &view).await?;
+                let state = self.verify_checkpoint_of(client, &view).await?;
                 let found = decode::<AccountProof>(&view.proof.0)?.verify(&state.root, id);
                 return Ok((found.map_err(not_proven)?.1, state.height));
             }
@@ -129,7 +129,7 @@ impl ChainClient {
             .await
             .map_err(failed)?;
 
-        let state = self.state_of(client, &view).await?;
+        let state = self.verify_checkpoint_of(client, &view).await?;
         let page =
             decode::<AccountProof>(&view.proof.0)?.verify_page(&state.root, id, from.as_ref());
         Ok((page.map_err(not_proven)?, state.height))
@@ -141,14 +141,14 @@ impl ChainClient {
         first: Connection,
         id: &AccountId,
         asset: Option<AssetId>,
-    ) -> Result<Entry, ChainError> {
+    ) -> Result<ProvenEntry, ChainError> {
         let key = &asset.map_or_else(|| account_key(id), |asset| holding_key(id, asset));
         let request = |client: Connection| async move {
             let view = client
                 .entry_proof((*id).into(), asset.map(|asset| asset.0))
                 .await
                 .map_err(failed)?;
-            self.entry_of(&client, &view, key).await
+            self.verify_entry_proof(&client, &view, key).await
         };
 
         match self.network.inquire(first, request).await {
@@ -158,13 +158,13 @@ impl ChainClient {
     }
 
     /// Verifies the proof of one entry.
-    pub(crate) async fn entry_of(
+    pub(crate) async fn verify_entry_proof(
         &self,
         client: &WsClient,
         view: &ProofView,
         key: &Key,
-    ) -> Result<Entry, ChainError> {
-        let state = self.state_of(client, view).await?;
+    ) -> Result<ProvenEntry, ChainError> {
+        let state = self.verify_checkpoint_of(client, view).await?;
         let proof = decode::<KeyProof>(&view.proof.0)?;
         Ok((
             proof
@@ -175,8 +175,8 @@ impl ChainClient {
         ))
     }
 
-    pub(crate) fn entry_at_genesis(&self, key: &Key) -> Result<Entry, ChainError> {
-        let (proof, state) = self.at_genesis(|state| prove_key(state, key))?;
+    pub(crate) fn entry_at_genesis(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
+        let (proof, state) = self.prove_at_genesis(|state| prove_key(state, key))?;
         Ok((
             proof
                 .verify(&state.root, key)
@@ -187,7 +187,7 @@ impl ChainClient {
     }
 
     /// Verifies the checkpoint of a proof. The caller checks the proof against the returned root.
-    async fn state_of(
+    async fn verify_checkpoint_of(
         &self,
         client: &WsClient,
         view: &ProofView,
@@ -230,7 +230,7 @@ impl ChainClient {
     }
 
     /// Builds a proof from the genesis state, the only proven state before the first stable checkpoint.
-    fn at_genesis<P>(
+    fn prove_at_genesis<P>(
         &self,
         prove: impl FnOnce(&[(Key, Vec<u8>)]) -> P,
     ) -> Result<(P, ProvenState), ChainError> {

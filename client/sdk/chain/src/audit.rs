@@ -71,42 +71,42 @@ impl ChainClient {
             }
         }
 
-        let mut sum = Audited {
+        let mut summary = Audited {
             blocks: 0,
             transactions: 0,
             last: None,
         };
-        let mut before = None;
+        let mut previous_hash = None;
         for height in heights {
             let header = {
                 let found = self
                     .network
                     .proven_block(&client, height, &mut light)
                     .await?;
-                sum.transactions += found.block.receipts.len() as u64;
+                summary.transactions += found.block.receipts.len() as u64;
                 found.block.header
             };
-            if before.is_some_and(|before| before != header.parent) {
+            if previous_hash.is_some_and(|before| before != header.parent) {
                 return Err(ChainError::NotProven(format!(
                     "block {height} does not link to the previous block"
                 )));
             }
 
-            before = Some(header.hash());
-            sum.blocks += 1;
-            progress(sum.blocks);
+            previous_hash = Some(header.hash());
+            summary.blocks += 1;
+            progress(summary.blocks);
         }
 
         for (address, other) in self.network.proven_hashes(last).await {
-            if before.is_some_and(|hash| hash != other) {
+            if previous_hash.is_some_and(|hash| hash != other) {
                 return Err(ChainError::forked(&format!(
                     "{address} proves a different block at height {last}"
                 )));
             }
         }
 
-        sum.last = before.map(|hash| hash.into());
-        Ok(sum)
+        summary.last = previous_hash.map(|hash| hash.into());
+        Ok(summary)
     }
 
     /// Downloads and verifies blocks in order, and passes each to `visit` until `visit` returns

@@ -146,7 +146,7 @@ impl ChainClient {
 
     /// Connects to a validator whose transaction index covers all blocks from `from` on, or else to the one
     /// that lacks the fewest blocks.
-    pub(crate) async fn indexed(&self, from: PlaceView) -> Result<Connection, ChainError> {
+    pub(crate) async fn connect_indexed(&self, from: PlaceView) -> Result<Connection, ChainError> {
         let lacking = |first: u64| first.saturating_sub(from.height.max(1));
         self.network
             .choose(self.network.nearest().await, |status| {
@@ -191,7 +191,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn any_indexed(&self, final_height: u64) -> Result<WsClient, ChainError> {
-        let lacks = |status: &StatusView| {
+        let missing_blocks = |status: &StatusView| {
             let unindexed = status
                 .first_indexed
                 .map_or(u64::MAX, |first| first.saturating_sub(1));
@@ -200,7 +200,7 @@ impl ChainClient {
 
         self.network.dialer.detach(
             self.network
-                .choose(self.network.nearest().await, lacks)
+                .choose(self.network.nearest().await, missing_blocks)
                 .await?,
         )
     }
@@ -264,7 +264,7 @@ impl ChainClient {
         from: PlaceView,
         limit: u32,
     ) -> Result<HistoryView, ChainError> {
-        self.indexed(from)
+        self.connect_indexed(from)
             .await?
             .history(of, from, limit)
             .await
@@ -278,7 +278,10 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if no reachable validator has a transaction index.
     pub async fn follow(&self, of: Subject, from: PlaceView) -> Result<Following, ChainError> {
-        let client = self.network.dialer.detach(self.indexed(from).await?)?;
+        let client = self
+            .network
+            .dialer
+            .detach(self.connect_indexed(from).await?)?;
         let entries = client.follow_history(of, from).await.map_err(failed)?;
         Ok(Following {
             entries,

@@ -17,14 +17,14 @@ use wmall_ledger::{
 use wmall_rbft::Digest;
 
 use crate::ChainClient;
-use crate::send::{Acknowledged, Unsent};
-use crate::signing::{Prepared, Provable};
+use crate::send::{Acknowledged, SendFailure};
+use crate::signing::{PreparedTransaction, Provable};
 
 /// Initial and maximum delay between checks of whether an attempt can still execute.
 const FIRST_PAUSE: Duration = Duration::from_millis(300);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// Blocks per request when searching for an attempt.
-const PAGE: u64 = 16;
+const BLOCKS_PER_REQUEST: u64 = 16;
 
 /// A transaction that has reached the requested stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -192,9 +192,9 @@ impl ChainClient {
                     .send_before(&attempt.transaction, until, deadline)
                     .await
                 {
-                    // Wait until the deadline, so that `until_void` has time to prove that signing
+                    // Wait until the deadline, so that `wait_until_void` has time to prove that signing
                     // again is safe.
-                    Err(Unsent::NonceUsed(_)) => {
+                    Err(SendFailure::NonceUsed(_)) => {
                         tokio::time::sleep_until(deadline.into()).await;
                         Err(ChainError::Timeout {
                             id: id.into(),
@@ -210,7 +210,7 @@ impl ChainClient {
                     let acknowledged = sent.map_err(|error| SendError::of(error, unsigned))?;
                     return Ok(Executed { id: id.into(), acknowledged });
                 }
-                () = self.until_void(&attempt) => {}
+                () = self.wait_until_void(&attempt) => {}
             }
 
             if Instant::now() >= deadline {
@@ -225,7 +225,7 @@ impl ChainClient {
     }
 
     /// Returns once it is proven that the attempt has not executed and never will.
-    async fn until_void(&self, attempt: &Prepared) {
+    async fn wait_until_void(&self, attempt: &PreparedTransaction) {
         let mut pause = FIRST_PAUSE;
         for first in self.home(&attempt.transaction.unsigned.sender).await.. {
             tokio::time::sleep(pause).await;
@@ -241,14 +241,18 @@ impl ChainClient {
 
     /// Returns whether the attempt is proven void: either it has expired with its nonce unused, or
     /// another transaction has used the nonce.
-    async fn is_void(&self, client: &WsClient, attempt: &Prepared) -> Result<bool, ChainError> {
+    async fn is_void(
+        &self,
+        client: &WsClient,
+        attempt: &PreparedTransaction,
+    ) -> Result<bool, ChainError> {
         let unsigned = &attempt.transaction.unsigned;
         let view = client
             .entry_proof(unsigned.sender.into(), None)
             .await
             .map_err(failed)?;
         let (account, state) = self
-            .entry_of(client, &view, &account_key(&unsigned.sender))
+            .verify_entry_proof(client, &view, &account_key(&unsigned.sender))
             .await?;
         let account: Option<Account> = account.map(|account| decode(&account)).transpose()?;
 
@@ -278,13 +282,13 @@ impl ChainClient {
             first = anchor.checkpoint.sequence.0.min(end).saturating_add(1);
         }
 
-        is_absent(client, &unsigned.id(), first, &decode(&view.checkpoint.0)?).await
+        is_absent_from_blocks(client, &unsigned.id(), first, &decode(&view.checkpoint.0)?).await
     }
 }
 
 /// Returns whether no block from `first` up to the verified checkpoint `last` has a receipt for the
 /// transaction.
-async fn is_absent(
+async fn is_absent_from_blocks(
     client: &WsClient,
     id: &TransactionId,
     first: u64,
@@ -295,7 +299,7 @@ async fn is_absent(
     let mut height = last.checkpoint.sequence.0;
     let mut hash = last.checkpoint.block;
     while height >= first {
-        let count = PAGE.min(height - first + 1);
+        let count = BLOCKS_PER_REQUEST.min(height - first + 1);
         let blocks = client
             .blocks(height + 1 - count, count as u32)
             .await
@@ -330,7 +334,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cause_names_a_transaction_in_doubt() {
+    fn cause_names_transaction_in_doubt() {
         let id = Hex([7; 32]);
         let failed = SendError {
             error: ChainError::NotProven("why".into()),

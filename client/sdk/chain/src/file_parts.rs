@@ -10,7 +10,7 @@ use wmall_chain_runtime::records::MAX_DATA;
 use wmall_client_light::ChainError;
 
 /// Payload bytes per part. The first 8 bytes of a record hold the part number and the part count.
-pub(crate) const PART: usize = MAX_DATA - 8;
+pub(crate) const PART_BYTES: usize = MAX_DATA - 8;
 
 /// A local file, split into parts.
 pub(crate) struct FileParts {
@@ -38,7 +38,8 @@ impl FileParts {
         let file = File::open(path).map_err(failed)?;
         let metadata = file.metadata().map_err(failed)?;
         let too_long = |_| ChainError::Refused(format!("{} is too large", path.display()));
-        let count = u32::try_from(metadata.len().div_ceil(PART as u64).max(1)).map_err(too_long)?;
+        let count =
+            u32::try_from(metadata.len().div_ceil(PART_BYTES as u64).max(1)).map_err(too_long)?;
 
         let mut hasher = blake3::Hasher::new();
         let mut hashes = Vec::new();
@@ -46,7 +47,7 @@ impl FileParts {
         for _ in 0..count {
             data.clear();
             (&file)
-                .take(PART as u64)
+                .take(PART_BYTES as u64)
                 .read_to_end(&mut data)
                 .map_err(failed)?;
             hasher.update(&data);
@@ -85,10 +86,10 @@ impl FileParts {
     /// Returns the record data of a part. Fails if the part has changed since the topic was
     /// computed.
     pub(crate) fn part(&self, number: u32) -> Result<Vec<u8>, ChainError> {
-        let at = u64::from(number) * PART as u64;
+        let at = u64::from(number) * PART_BYTES as u64;
         let mut data = [number.to_le_bytes(), self.count.to_le_bytes()].concat();
         data.resize(
-            8 + self.bytes.saturating_sub(at).min(PART as u64) as usize,
+            8 + self.bytes.saturating_sub(at).min(PART_BYTES as u64) as usize,
             0,
         );
 
@@ -121,23 +122,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn overwritten_truncated_or_extended_file_is_detected() {
+    fn file_changes_are_detected() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, vec![1; PART + 10]).unwrap();
+        std::fs::write(&file, vec![1; PART_BYTES + 10]).unwrap();
         let parts = FileParts::open(file.path()).unwrap();
         assert_eq!(
             parts.topic,
-            blake3::hash(&vec![1; PART + 10]).to_hex().as_str()
+            blake3::hash(&vec![1; PART_BYTES + 10]).to_hex().as_str()
         );
         assert_eq!((parts.count, parts.part(1).unwrap().len()), (2, 18));
 
         file.as_file().write_all_at(&[2], 5).unwrap();
         assert!(parts.part(0).unwrap_err().is_changed());
 
-        file.as_file().set_len(PART as u64 + 11).unwrap();
+        file.as_file().set_len(PART_BYTES as u64 + 11).unwrap();
         assert!(parts.part(1).is_ok() && parts.check_unchanged().unwrap_err().is_changed());
 
-        file.as_file().set_len(PART as u64).unwrap();
+        file.as_file().set_len(PART_BYTES as u64).unwrap();
         assert!(parts.part(1).unwrap_err().is_changed());
     }
 }

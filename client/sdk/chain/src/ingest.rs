@@ -19,7 +19,7 @@ use wmall_client_store::Progress;
 use wmall_ledger::{Transaction, Unsigned, decode, encode, read_batch};
 
 use crate::ChainClient;
-use crate::file_parts::{FileParts, PART};
+use crate::file_parts::{FileParts, PART_BYTES};
 use crate::signing::{VALID_MS, chain_time};
 
 /// Number of nonce lanes used to send parts, and number of parts in flight per lane.
@@ -29,11 +29,11 @@ const PARTS_PER_LANE: usize = 32;
 /// high latency.
 const PARTS_PER_CALL: usize = 8;
 /// Number of history entries per request.
-const PAGE: u32 = PARTS_PER_CALL as u32;
+const ENTRIES_PER_PAGE: u32 = PARTS_PER_CALL as u32;
 /// How long to wait for a round of parts before resending the missing ones.
-const ROUND: Duration = Duration::from_secs(30);
+const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between polls of a transaction index that is lagging.
-const PAUSE: Duration = Duration::from_millis(50);
+const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A file stored in the chain's blocks.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, JsonSchema)]
@@ -53,14 +53,14 @@ pub struct IngestedFile {
 impl FileParts {
     /// Adds to `found` the block height of each final part at or after `from`. Returns the position to resume
     /// from.
-    async fn find(
+    async fn find_final_parts(
         &self,
         client: &WsClient,
         mut from: PlaceView,
         found: &mut BTreeMap<u32, u64>,
     ) -> Result<PlaceView, ChainError> {
         loop {
-            let page = indexed_page(client, &self.topic, from, PAGE).await?;
+            let page = indexed_page(client, &self.topic, from, ENTRIES_PER_PAGE).await?;
             for entry in page.entries.iter().filter(|entry| entry.code == 0) {
                 let transaction: Transaction = decode(&entry.transaction.0)?;
                 let record = Record::of(&transaction.unsigned.body);
@@ -74,7 +74,7 @@ impl FileParts {
             }
 
             from = page.next;
-            if page.entries.len() < PAGE as usize {
+            if page.entries.len() < ENTRIES_PER_PAGE as usize {
                 return Ok(from);
             }
         }
@@ -116,7 +116,7 @@ async fn indexed_page(
 async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<(), ChainError> {
     for id in ids {
         let view = client
-            .wait(id, Stage::Final, ROUND.as_millis() as u64)
+            .wait(id, Stage::Final, ROUND_TIMEOUT.as_millis() as u64)
             .await
             .map_err(failed)?;
 
@@ -125,7 +125,7 @@ async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<
             index: 0,
         };
         while indexed_page(client, topic, block, 1).await?.next <= block {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(INDEX_POLL_INTERVAL).await;
         }
     }
     Ok(())
@@ -152,15 +152,15 @@ impl ChainClient {
         let mut from = PlaceView::default();
         let mut sent = 0;
         let mut refused = String::new();
-        let mut moved = Instant::now();
+        let mut last_progress = Instant::now();
 
         loop {
             let before = found.len();
             from = parts
-                .find(&*self.indexed(from).await?, from, &mut found)
+                .find_final_parts(&*self.connect_indexed(from).await?, from, &mut found)
                 .await?;
             parts.check_unchanged()?;
-            progress(found.len() as u64 * PART as u64);
+            progress(found.len() as u64 * PART_BYTES as u64);
 
             let missing: Vec<u32> = (0..parts.count)
                 .filter(|number| !found.contains_key(number))
@@ -184,8 +184,8 @@ impl ChainClient {
             }
 
             if found.len() > before {
-                moved = Instant::now();
-            } else if moved.elapsed() > self.network.timeout.max(ROUND) {
+                last_progress = Instant::now();
+            } else if last_progress.elapsed() > self.network.timeout.max(ROUND_TIMEOUT) {
                 let why = format!(
                     "{} of {} parts did not become final in time{refused}",
                     missing.len(),
@@ -210,9 +210,9 @@ impl ChainClient {
         let parts = FileParts::open(path)?;
         let mut known = BTreeMap::new();
         // Use the same validator to find and to prove the blocks: at another one they may not be final yet.
-        let client = self.indexed(PlaceView::default()).await?;
+        let client = self.connect_indexed(PlaceView::default()).await?;
         parts
-            .find(&client, PlaceView::default(), &mut known)
+            .find_final_parts(&client, PlaceView::default(), &mut known)
             .await?;
         let heights: BTreeSet<u64> = known.values().copied().collect();
 
@@ -275,7 +275,7 @@ impl ChainClient {
 
         // No part costs more than the first.
         let fee = self.sign(key, body(missing[0])?).await?.unsigned.max_fee;
-        let client = self.indexed(from).await?;
+        let client = self.connect_indexed(from).await?;
         let nonces = client
             .account(key.account().into(), None)
             .await
@@ -284,7 +284,7 @@ impl ChainClient {
         let until = chain_time(&client).await? + VALID_MS;
 
         let mut taken = 0;
-        let mut last = Vec::new();
+        let mut last_ids = Vec::new();
         let mut refused = None;
         for (lane, numbers) in (0..LANES).zip(missing.chunks(PARTS_PER_LANE)) {
             let mut transactions = Vec::new();
@@ -326,15 +326,19 @@ impl ChainClient {
                 .into_iter()
                 .find_map(|answer| answer.refused)
                 .or(refused);
-            last.extend(accepted.checked_sub(1).and_then(|at| ids.get(at)).copied());
+            last_ids.extend(accepted.checked_sub(1).and_then(|at| ids.get(at)).copied());
         }
 
-        if last.is_empty() {
+        if last_ids.is_empty() {
             // The mempool is full, or still holds the parts of an earlier round.
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
         // A timeout is harmless: the next round searches again and resends whatever is missing.
-        let _ = tokio::time::timeout(ROUND, await_indexed(&client, &parts.topic, last)).await;
+        let _ = tokio::time::timeout(
+            ROUND_TIMEOUT,
+            await_indexed(&client, &parts.topic, last_ids),
+        )
+        .await;
         Ok((taken, refused))
     }
 }

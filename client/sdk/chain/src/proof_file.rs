@@ -75,42 +75,54 @@ pub enum Claim {
 }
 
 /// Decodes a state value to JSON.
-type Show = fn(&[u8]) -> Result<Value, ChainError>;
+type JsonDecoder = fn(&[u8]) -> Result<Value, ChainError>;
 
-fn show<T: Decode<()> + Serialize>(value: &[u8]) -> Result<Value, ChainError> {
+fn decode_to_json<T: Decode<()> + Serialize>(value: &[u8]) -> Result<Value, ChainError> {
     Ok(json!(decode::<T>(value)?))
 }
 
-fn show_balance(value: &[u8]) -> Result<Value, ChainError> {
+fn balance_to_json(value: &[u8]) -> Result<Value, ChainError> {
     Ok(json!({ "units": decode::<Holding>(value)?.balance.to_string() }))
 }
 
 impl Claim {
     /// Returns the state key of a claim about the state, and the function that decodes its value.
-    fn entry(self) -> Option<(Key, Show)> {
+    fn entry(self) -> Option<(Key, JsonDecoder)> {
         Some(match self {
             Self::Block { .. } | Self::Transaction { .. } => return None,
-            Self::Balance { account, asset } => (holding_key(&account, asset), show_balance),
-            Self::Asset { asset } => (asset_key(asset), show::<Asset>),
-            Self::Terms { asset } => (ASSET_TERMS.key(&asset), show::<AssetTerms>),
-            Self::Member { account } => (MEMBERS.key(&account), show::<Member>),
-            Self::Points { merchant } => (PROGRAMS.key(&merchant), show::<Program>),
-            Self::Rate { merchant } => (RATES.key(&merchant), show::<Rate>),
-            Self::Deposit { member } => (DEPOSITS.key(&Position(member.into())), show::<Deposit>),
+            Self::Balance { account, asset } => (holding_key(&account, asset), balance_to_json),
+            Self::Asset { asset } => (asset_key(asset), decode_to_json::<Asset>),
+            Self::Terms { asset } => (ASSET_TERMS.key(&asset), decode_to_json::<AssetTerms>),
+            Self::Member { account } => (MEMBERS.key(&account), decode_to_json::<Member>),
+            Self::Points { merchant } => (PROGRAMS.key(&merchant), decode_to_json::<Program>),
+            Self::Rate { merchant } => (RATES.key(&merchant), decode_to_json::<Rate>),
+            Self::Deposit { member } => (
+                DEPOSITS.key(&Position(member.into())),
+                decode_to_json::<Deposit>,
+            ),
             Self::Statement { member, period } => (
                 STATEMENTS.key(&statement_position(member, period)),
-                show::<Statement>,
+                decode_to_json::<Statement>,
             ),
-            Self::Gateway { member } => (GATEWAYS.key(&Position(member.into())), show::<Gateway>),
-            Self::Listing { asset } => (BASKET.key(&Position(asset.0.into())), show::<Listing>),
+            Self::Gateway { member } => (
+                GATEWAYS.key(&Position(member.into())),
+                decode_to_json::<Gateway>,
+            ),
+            Self::Listing { asset } => (
+                BASKET.key(&Position(asset.0.into())),
+                decode_to_json::<Listing>,
+            ),
             Self::PrivateRecord { collection, id } => (
                 RECORDS.key(&record_position(collection, &id)),
-                show::<PrivateRecord>,
+                decode_to_json::<PrivateRecord>,
             ),
-            Self::Grants => (GRANTS.key(&()), show::<Vec<Grant>>),
-            Self::Income => (INCOME_TOTALS.key(&()), show::<Income>),
-            Self::Election => (ELECTION.key(&()), show::<Election>),
-            Self::Proposal { id } => (PROPOSALS.key(&Position(id.into())), show::<Proposal>),
+            Self::Grants => (GRANTS.key(&()), decode_to_json::<Vec<Grant>>),
+            Self::Income => (INCOME_TOTALS.key(&()), decode_to_json::<Income>),
+            Self::Election => (ELECTION.key(&()), decode_to_json::<Election>),
+            Self::Proposal { id } => (
+                PROPOSALS.key(&Position(id.into())),
+                decode_to_json::<Proposal>,
+            ),
         })
     }
 }
@@ -241,7 +253,7 @@ pub fn verify_proof_file(file: &[u8], genesis: &Genesis) -> Result<Vec<Proven>, 
     all.iter().map(verify).collect()
 }
 
-async fn evidence(
+async fn fetch_evidence(
     network: &Network,
     client: &WsClient,
     claim: Claim,
@@ -287,7 +299,7 @@ impl ChainClient {
         let request = |client: Connection| async move {
             let mut all = Vec::new();
             for claim in claims {
-                all.push(evidence(&self.network, &client, *claim).await?);
+                all.push(fetch_evidence(&self.network, &client, *claim).await?);
             }
 
             let epoch = all

@@ -32,7 +32,7 @@ pub struct Sandbox {
     operator: KeyFile,
 }
 
-fn broken(why: impl std::fmt::Debug) -> PlanError {
+fn sandbox_error(why: impl std::fmt::Debug) -> PlanError {
     ChainError::Refused(format!("the sandbox cannot run this: {why:?}")).into()
 }
 
@@ -65,7 +65,7 @@ impl Sandbox {
             time: START,
             operator,
         };
-        this.apply(launch(&genesis, &Sections::new(), &this.state).map_err(broken)?);
+        this.apply(launch(&genesis, &Sections::new(), &this.state).map_err(sandbox_error)?);
 
         this.run(
             &this.operator.for_account(council()),
@@ -86,7 +86,7 @@ impl Sandbox {
     }
 
     /// Executes a block of `transactions`, and returns the time of the next scheduled action.
-    fn block(&mut self, transactions: Vec<Transaction>) -> Result<Option<Time>, PlanError> {
+    fn execute_block(&mut self, transactions: Vec<Transaction>) -> Result<Option<Time>, PlanError> {
         self.height += 1;
         let parent = self.chain.0;
         let block = Block {
@@ -98,7 +98,7 @@ impl Sandbox {
             transactions,
         };
 
-        let done = execute(&Modules, &self.state, &block).map_err(broken)?;
+        let done = execute(&Modules, &self.state, &block).map_err(sandbox_error)?;
         self.apply(done.writes);
         Ok(done.wake_at)
     }
@@ -175,7 +175,7 @@ impl Sandbox {
         let nonce = self
             .state()
             .account(&key.account())
-            .map_err(broken)?
+            .map_err(sandbox_error)?
             .and_then(|account| account.nonce(0));
         let transaction = key.sign(Unsigned::new(
             &self.chain,
@@ -191,15 +191,15 @@ impl Sandbox {
             &transaction,
             (Sequence(self.height + 1), self.time),
         )
-        .map_err(broken)?;
-        match simulated.outcome.map_err(broken)? {
+        .map_err(sandbox_error)?;
+        match simulated.outcome.map_err(sandbox_error)? {
             Receipt {
                 code: code @ 1.., ..
             } => Err(PlanError::Rejected(Rejection {
                 reason: simulated.reason.unwrap_or_else(|| explain(code)),
                 ..Rejection::of(code)
             })),
-            receipt => self.block(vec![transaction]).map(|_| receipt),
+            receipt => self.execute_block(vec![transaction]).map(|_| receipt),
         }
     }
 
@@ -207,11 +207,14 @@ impl Sandbox {
     /// due.
     pub fn wait(&mut self, ms: u64) -> Result<(), PlanError> {
         if ms > 3660 * wmall_ledger::DAY_MS {
-            return Err(broken("a wait of over ten years"));
+            return Err(sandbox_error("a wait of over ten years"));
         }
 
         self.time = self.time.plus(ms);
-        while self.block(Vec::new())?.is_some_and(|due| due <= self.time) {}
+        while self
+            .execute_block(Vec::new())?
+            .is_some_and(|due| due <= self.time)
+        {}
         Ok(())
     }
 

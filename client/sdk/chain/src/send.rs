@@ -19,7 +19,7 @@ use crate::ChainClient;
 /// Initial time to wait for one validator before also sending the transaction to the next.
 const FAILOVER_DELAY: Duration = Duration::from_secs(15);
 /// Delay between attempts.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The stage that a transaction is proven to have reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,21 +40,21 @@ impl Acknowledged {
 }
 
 /// Why sending ended without an acknowledgement.
-pub(crate) enum Unsent {
+pub(crate) enum SendFailure {
     /// Validators report that another transaction has used the nonce.
     NonceUsed(ChainError),
     Other(ChainError),
 }
 
-impl From<Unsent> for ChainError {
-    fn from(unsent: Unsent) -> Self {
-        let (Unsent::NonceUsed(error) | Unsent::Other(error)) = unsent;
+impl From<SendFailure> for ChainError {
+    fn from(unsent: SendFailure) -> Self {
+        let (SendFailure::NonceUsed(error) | SendFailure::Other(error)) = unsent;
         error
     }
 }
 
 /// Why an attempt at one validator did not reach the requested stage.
-enum Failed {
+enum AttemptFailure {
     /// The validator rejected the transaction permanently.
     Refused(String, Option<RefusalCode>),
     /// The validator cannot accept the transaction now.
@@ -64,23 +64,23 @@ enum Failed {
 }
 
 /// Submits a transaction to one validator.
-async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
+async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), AttemptFailure> {
     let answers = match timeout(QUICK_CALL_TIMEOUT, client.submit(vec![transaction.clone()])).await
     {
         Ok(Ok(answers)) => answers,
-        Ok(Err(refusal @ CallError::Call(_))) => return Err(Failed::Busy(failed(refusal))),
+        Ok(Err(refusal @ CallError::Call(_))) => return Err(AttemptFailure::Busy(failed(refusal))),
         // The validator may have accepted the transaction even though the response was lost.
         // Reporting a failure would make the user sign again and pay twice.
-        Ok(Err(_)) | Err(_) => return Err(Failed::Taken),
+        Ok(Err(_)) | Err(_) => return Err(AttemptFailure::Taken),
     };
 
     let Some(answer) = answers.into_iter().next() else {
-        return Err(Failed::Taken);
+        return Err(AttemptFailure::Taken);
     };
     match (answer.refused, answer.retry_after_ms) {
         (None, _) => Ok(()),
-        (Some(why), None) => Err(Failed::Refused(why, answer.code)),
-        (Some(why), Some(_)) => Err(Failed::Busy(ChainError::Refused(why))),
+        (Some(why), None) => Err(AttemptFailure::Refused(why, answer.code)),
+        (Some(why), Some(_)) => Err(AttemptFailure::Busy(ChainError::Refused(why))),
     }
 }
 
@@ -131,16 +131,17 @@ impl ChainClient {
         transaction: &Transaction,
         until: Stage,
         deadline: Instant,
-    ) -> Result<Acknowledged, Unsent> {
+    ) -> Result<Acknowledged, SendFailure> {
         let id = transaction.unsigned.id();
         let bytes = Bytes(encode(transaction));
         if let Err(why) = Transaction::check(&bytes.0, &self.network.genesis.id(), &Zip215) {
-            return Err(Unsent::Other(ChainError::Refused(why.to_string())));
+            return Err(SendFailure::Other(ChainError::Refused(why.to_string())));
         }
 
         let home = self.home(&transaction.unsigned.sender).await;
         let count = self.network.validators.len();
-        let mut last = ChainError::Unreachable("the configuration lists no validators".into());
+        let mut last_dial_error =
+            ChainError::Unreachable("the configuration lists no validators".into());
         // Validators that rejected the transaction permanently, and those that declined it for any reason.
         let mut rejecting = self.network.witnesses();
         let mut declining = self.network.witnesses();
@@ -161,34 +162,41 @@ impl ChainClient {
             let is_round_over = tries > 0 && tries % count == 0;
             // Once any validator has accepted the transaction, it may become final even if the others have
             // never seen it.
-            let taken = waits > 0;
-            if left.is_zero() && (taken || tries == 0) {
-                return Err(Unsent::Other(ChainError::Timeout {
+            let may_be_accepted = waits > 0;
+            if left.is_zero() && (may_be_accepted || tries == 0) {
+                return Err(SendFailure::Other(ChainError::Timeout {
                     id: id.into(),
                     after: self.network.timeout,
                 }));
             }
-            if left.is_zero() || !taken && (rejecting.suffice() || is_round_over && !is_any_busy) {
+            if left.is_zero()
+                || !may_be_accepted && (rejecting.suffice() || is_round_over && !is_any_busy)
+            {
                 break;
             }
 
             is_any_busy &= !is_round_over;
             // Back off after each wait: resending does not help a busy chain.
-            let patience = left.min(FAILOVER_DELAY * (1 << waits.min(4)));
-            let (client, status) = match self.dial_for_sending(validator, tries, patience).await {
+            let wait_limit = left.min(FAILOVER_DELAY * (1 << waits.min(4)));
+            let (client, status) = match self.dial_for_sending(validator, tries, wait_limit).await {
                 Ok(dialed) => dialed,
                 Err(why) => {
                     is_any_busy |= matches!(why, ChainError::Refused(_));
-                    last = why;
-                    tokio::time::sleep(if taken { PAUSE } else { Duration::ZERO }).await;
+                    last_dial_error = why;
+                    tokio::time::sleep(if may_be_accepted {
+                        RETRY_DELAY
+                    } else {
+                        Duration::ZERO
+                    })
+                    .await;
                     continue;
                 }
             };
 
-            match self.send_by(&client, &bytes, &id, until, patience).await {
+            match self.send_via(&client, &bytes, &id, until, wait_limit).await {
                 Ok(acknowledged) => return Ok(acknowledged),
-                Err(Failed::Taken) => waits += 1,
-                Err(Failed::Refused(why, code)) => {
+                Err(AttemptFailure::Taken) => waits += 1,
+                Err(AttemptFailure::Refused(why, code)) => {
                     rejecting.add(validator, &status);
                     declining.add(validator, &status);
                     // A used nonce explains any other rejection, and lets the caller sign again.
@@ -196,7 +204,7 @@ impl ChainClient {
                         rejection = Some((why, code));
                     }
                 }
-                Err(Failed::Busy(why)) => {
+                Err(AttemptFailure::Busy(why)) => {
                     declining.add(validator, &status);
                     is_any_busy = true;
                     busy = Some(why);
@@ -204,16 +212,16 @@ impl ChainClient {
             }
 
             if !rejecting.suffice() || waits > 0 {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
 
         Err(match rejection {
             Some((why, Some(RefusalCode::NonceUsed))) => {
-                Unsent::NonceUsed(rejecting.confirm(ChainError::Refused(why)))
+                SendFailure::NonceUsed(rejecting.confirm(ChainError::Refused(why)))
             }
-            Some((why, _)) => Unsent::Other(rejecting.confirm(ChainError::Refused(why))),
-            None => Unsent::Other(busy.map_or(last, |why| declining.confirm(why))),
+            Some((why, _)) => SendFailure::Other(rejecting.confirm(ChainError::Refused(why))),
+            None => SendFailure::Other(busy.map_or(last_dial_error, |why| declining.confirm(why))),
         })
     }
 
@@ -221,12 +229,12 @@ impl ChainClient {
         &self,
         validator: &Address,
         tries: usize,
-        patience: Duration,
+        wait_limit: Duration,
     ) -> Result<(Connection, StatusView), ChainError> {
         let count = self.network.validators.len();
         // Give the last validator of a round more time, because all of them may be slow.
         let limit = if (tries + 1).is_multiple_of(count) {
-            patience
+            wait_limit
         } else {
             QUICK_CALL_TIMEOUT
         };
@@ -252,22 +260,25 @@ impl ChainClient {
     }
 
     /// Submits a transaction to one validator and waits for its proof.
-    async fn send_by(
+    async fn send_via(
         &self,
         client: &WsClient,
         transaction: &Bytes,
         id: &TransactionId,
         until: Stage,
-        patience: Duration,
-    ) -> Result<Acknowledged, Failed> {
+        wait_limit: Duration,
+    ) -> Result<Acknowledged, AttemptFailure> {
         submit(client, transaction).await?;
         // From here on the transaction may execute, even if the validator stalls or returns an invalid proof.
         let proven = timeout(
-            patience + QUICK_CALL_TIMEOUT,
-            self.await_proof(client, id, until, patience),
+            wait_limit + QUICK_CALL_TIMEOUT,
+            self.await_proof(client, id, until, wait_limit),
         )
         .await;
-        proven.ok().and_then(Result::ok).ok_or(Failed::Taken)
+        proven
+            .ok()
+            .and_then(Result::ok)
+            .ok_or(AttemptFailure::Taken)
     }
 
     /// Waits until an accepted transaction reaches the stage `until`, and verifies the proof.
@@ -276,15 +287,18 @@ impl ChainClient {
         client: &WsClient,
         id: &TransactionId,
         until: Stage,
-        patience: Duration,
+        wait_limit: Duration,
     ) -> Result<Acknowledged, ChainError> {
-        let named = Hex::from(*id);
-        let patience = patience.as_millis() as u64;
+        let hex_id = Hex::from(*id);
+        let wait_limit_ms = wait_limit.as_millis() as u64;
         if until < Stage::Final {
-            client.wait(named, until, patience).await.map_err(failed)?;
+            client
+                .wait(hex_id, until, wait_limit_ms)
+                .await
+                .map_err(failed)?;
             // There is no order proof once the transaction is final. Fall through to the receipt in that
             // case.
-            if let Ok(proof) = client.order_proof(named).await {
+            if let Ok(proof) = client.order_proof(hex_id).await {
                 return self
                     .check_ordered(client, id, &proof)
                     .await
@@ -293,7 +307,7 @@ impl ChainClient {
         }
 
         let proof = client
-            .wait(named, Stage::Final, patience)
+            .wait(hex_id, Stage::Final, wait_limit_ms)
             .await
             .map_err(failed)?
             .proof;
@@ -301,7 +315,7 @@ impl ChainClient {
             ChainError::NotProven("the final transaction was returned without a proof".into())
         })?;
         Ok(Acknowledged::Final(Box::new(
-            self.check_receipt(client, named, &proof).await?,
+            self.check_receipt(client, hex_id, &proof).await?,
         )))
     }
 

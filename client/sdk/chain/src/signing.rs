@@ -2,7 +2,7 @@
 //!
 //! A transaction's id covers its sender, lane, nonce, expiry time, fee limit and body. Two equal payments would
 //! share an id if all of these matched, and only one would be paid. Each call therefore gets its own expiry time:
-//! its remainder modulo [`SLOTS`] comes from a counter, not from the clock. A secret permutation hides the counter,
+//! its remainder modulo [`EXPIRY_SLOTS`] comes from a counter, not from the clock. A secret permutation hides the counter,
 //! which would link the accounts of one process.
 
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -25,7 +25,7 @@ use crate::ChainClient;
 pub(crate) const VALID_MS: u64 = 120_000;
 /// Number of distinct offsets, in milliseconds, that can be added to an expiry time to make it
 /// unique.
-const SLOTS: u64 = 1 << 16;
+const EXPIRY_SLOTS: u64 = 1 << 16;
 
 /// Permutes the 16-bit numbers, with a Feistel network.
 fn permute(key: &[u8; 32], number: u16) -> u16 {
@@ -38,12 +38,12 @@ fn permute(key: &[u8; 32], number: u16) -> u16 {
     u16::from_le_bytes((0..10).fold(number.to_le_bytes(), round))
 }
 
-/// Returns the first time at or after `earliest` whose remainder modulo [`SLOTS`] is this process's next slot.
-fn unique_time(earliest: u64) -> u64 {
+/// Returns the first time at or after `earliest` whose remainder modulo [`EXPIRY_SLOTS`] is this process's next slot.
+fn unique_expiry_time(earliest: u64) -> u64 {
     static KEY: LazyLock<[u8; 32]> = LazyLock::new(random::bytes);
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let slot = u64::from(permute(&KEY, NEXT.fetch_add(1, Ordering::Relaxed)));
-    earliest + (slot + SLOTS - earliest % SLOTS) % SLOTS
+    earliest + (slot + EXPIRY_SLOTS - earliest % EXPIRY_SLOTS) % EXPIRY_SLOTS
 }
 
 /// Estimates the time of the next block. Block time never goes back, so it can be ahead of a corrected clock.
@@ -85,7 +85,7 @@ impl Provable {
 }
 
 /// A newly signed transaction.
-pub(crate) struct Prepared {
+pub(crate) struct PreparedTransaction {
     pub(crate) transaction: Transaction,
     /// A checkpoint that existed before the transaction did. Not verified yet.
     pub(crate) anchor: Option<CertifiedCheckpoint>,
@@ -114,7 +114,7 @@ impl ChainClient {
         sponsor: Option<&KeyFile>,
         action: &Provable,
         lane: u8,
-    ) -> Result<Prepared, ChainError> {
+    ) -> Result<PreparedTransaction, ChainError> {
         let request = |client: Connection| async move {
             let until = clock::now_ms() + VALID_MS;
             let unsigned = Unsigned::new(
@@ -160,7 +160,7 @@ impl ChainClient {
                 client.estimate(Bytes(encode(&transaction))),
             );
             let anchor = anchor.ok().and_then(|bytes| decode(&bytes.0).ok());
-            transaction.unsigned.valid_until_ms = unique_time(time? + VALID_MS);
+            transaction.unsigned.valid_until_ms = unique_expiry_time(time? + VALID_MS);
             transaction.unsigned.nonce = account
                 .map_err(failed)?
                 .nonces
@@ -171,7 +171,7 @@ impl ChainClient {
 
             action.prove(&mut transaction.unsigned)?;
             signers().for_each(|key| key.add_to(&mut transaction));
-            Ok(Prepared {
+            Ok(PreparedTransaction {
                 transaction,
                 anchor,
             })
@@ -214,7 +214,8 @@ impl ChainClient {
         let nonce =
             nonce.ok_or_else(|| ChainError::Refused(format!("lane {lane} does not exist")))?;
 
-        let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
+        let until =
+            unique_expiry_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - EXPIRY_SLOTS);
         let unsigned = Unsigned::new(&self.network.genesis.id(), council(), nonce, until, body);
         Ok(Transaction {
             unsigned: Unsigned {
@@ -291,7 +292,8 @@ impl ChainClient {
             .map_err(failed)?
             .nonces;
 
-        let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
+        let until =
+            unique_expiry_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - EXPIRY_SLOTS);
         let unsigned = Unsigned::new(
             &self.network.genesis.id(),
             sender,
@@ -357,21 +359,21 @@ mod tests {
 
     #[test]
     fn consecutive_expiry_times_are_unrelated() {
-        let steps = (0..200).map(|_| unique_time(0).wrapping_sub(unique_time(0)));
+        let steps = (0..200).map(|_| unique_expiry_time(0).wrapping_sub(unique_expiry_time(0)));
         assert!(BTreeSet::from_iter(steps).len() > 180);
     }
 
     #[test]
-    fn expiry_times_differ_whether_the_clock_stands_or_moves_back() {
+    fn expiry_times_differ_if_clock_stalls_or_goes_back() {
         let earliest = (0..20_000).map(|call: u64| 1_000_000 - call / 2);
         let times: Vec<(u64, u64)> = earliest
-            .map(|earliest| (earliest, unique_time(earliest)))
+            .map(|earliest| (earliest, unique_expiry_time(earliest)))
             .collect();
 
         assert!(
             times
                 .iter()
-                .all(|(earliest, time)| (*earliest..earliest + SLOTS).contains(time))
+                .all(|(earliest, time)| (*earliest..earliest + EXPIRY_SLOTS).contains(time))
         );
         assert_eq!(
             times

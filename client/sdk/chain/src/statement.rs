@@ -18,13 +18,13 @@ use wmall_rbft::Time;
 use crate::ChainClient;
 
 /// Number of transactions per request.
-const PAGE: u32 = 100;
+const PAGE_SIZE: u32 = 100;
 /// Delay between polls while the validator's index lags behind its checkpoint.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Decodes a holding. Returns an empty holding if the account never held the asset.
-fn held(entry: Option<Vec<u8>>, asset: AssetId) -> Result<Holding, ChainError> {
-    let nothing = Holding {
+fn decode_holding(entry: Option<Vec<u8>>, asset: AssetId) -> Result<Holding, ChainError> {
+    let empty = Holding {
         asset,
         balance: 0,
         entries: 0,
@@ -33,12 +33,12 @@ fn held(entry: Option<Vec<u8>>, asset: AssetId) -> Result<Holding, ChainError> {
     Ok(entry
         .map(|entry| decode(&entry))
         .transpose()?
-        .unwrap_or(nothing))
+        .unwrap_or(empty))
 }
 
 /// Decodes a history entry. An older validator sends no receipt, but its chain has no events, so
 /// the entry's other fields are enough to rebuild the receipt.
-fn served(entry: &EntryView) -> Result<Served, ChainError> {
+fn decode_history_entry(entry: &EntryView) -> Result<Served, ChainError> {
     let bare = Receipt {
         id: TransactionId(entry.id.0),
         code: entry.code,
@@ -100,7 +100,7 @@ impl ChainClient {
         asset: AssetId,
     ) -> Result<Holding, ChainError> {
         if self.genesis().predecessor.is_none() {
-            return held(
+            return decode_holding(
                 self.entry_at_genesis(&holding_key(account, asset))?.0,
                 asset,
             );
@@ -109,7 +109,7 @@ impl ChainClient {
         self.inherited(account, Some(asset.0))
             .await?
             .pop()
-            .map_or_else(|| held(None, asset), Ok)
+            .map_or_else(|| decode_holding(None, asset), Ok)
     }
 
     /// Returns all changes to an account's balance of `asset` since the genesis, proven to be complete, and
@@ -125,11 +125,11 @@ impl ChainClient {
         account: &AccountId,
         asset: AssetId,
     ) -> Result<(Vec<Change>, u64), ChainError> {
-        let client = self.indexed(PlaceView::default()).await?;
+        let client = self.connect_indexed(PlaceView::default()).await?;
         let begun = Instant::now();
-        let (now, state) = self
+        let (current_holding, state) = self
             .entry(
-                self.indexed(PlaceView::default()).await?,
+                self.connect_indexed(PlaceView::default()).await?,
                 account,
                 Some(asset),
             )
@@ -137,21 +137,21 @@ impl ChainClient {
         let height = state.height;
         let time = state.time;
 
-        let fees = AssetId(client.parameters().await.map_err(failed)?.fees.asset);
+        let fee_asset = AssetId(client.parameters().await.map_err(failed)?.fees.asset);
         let first = self.opening_holding(account, asset).await?;
-        let mut statement = Statement::new(*account, fees, first);
+        let mut statement = Statement::new(*account, fee_asset, first);
 
         let protocol = client.status().await.map_err(failed)?.protocol;
         let scheduled = protocol.map(|_| Subject::Scheduled((*account).into()));
         let mut history = Vec::new();
-        for of in [Subject::Account((*account).into())]
+        for subject in [Subject::Account((*account).into())]
             .into_iter()
             .chain(scheduled)
         {
             let mut next = PlaceView::default();
             while next.height <= height {
                 let part = client
-                    .history(of.clone(), next, PAGE)
+                    .history(subject.clone(), next, PAGE_SIZE)
                     .await
                     .map_err(failed)?;
                 let is_behind = part.entries.is_empty() && part.next <= next;
@@ -160,7 +160,7 @@ impl ChainClient {
                     .iter()
                     .filter(|entry| entry.place.height <= height)
                 {
-                    let mut entry = served(entry)?;
+                    let mut entry = decode_history_entry(entry)?;
                     // Records can be large, and only their fees matter.
                     if let Some(Transaction { unsigned, .. }) = &mut entry.transaction
                         && Record::of(&unsigned.body).is_some()
@@ -180,7 +180,7 @@ impl ChainClient {
                         );
                         return Err(ChainError::Refused(why));
                     }
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
             }
         }
@@ -188,7 +188,7 @@ impl ChainClient {
         statement
             .add_all(history)
             .map_err(|e| ChainError::NotProven(e.to_string()))?;
-        let changes = statement.finish(time, &held(now, asset)?);
+        let changes = statement.finish(time, &decode_holding(current_holding, asset)?);
         Ok((
             changes.map_err(|e| ChainError::NotProven(e.to_string()))?,
             height,

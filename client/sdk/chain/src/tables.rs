@@ -33,19 +33,19 @@ impl ChainClient {
         table: &Table<K, V>,
         key: &K,
     ) -> Result<Option<V>, ChainError> {
-        self.value(&table.key(key), true).await
+        self.proven_value(&table.key(key), true).await
     }
 
     /// Reads a proven value. With `recheck`, an absent value is read again from the validator that
     /// is furthest ahead, because it may just have been written through another validator.
-    async fn value<V: Decode<()>>(
+    async fn proven_value<V: Decode<()>>(
         &self,
         key: &Key,
         recheck: bool,
     ) -> Result<Option<V>, ChainError> {
         let request = |client: Connection| async move {
             let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
-            self.entry_of(&client, &view, key).await
+            self.verify_entry_proof(&client, &view, key).await
         };
         let (mut value, state) = match self.network.inquire(self.nearest().await?, request).await {
             Err(why) if self.has_no_checkpoint(&why).await => self.entry_at_genesis(key)?,
@@ -84,7 +84,7 @@ impl ChainClient {
         key: &Key,
     ) -> Result<ProvenEntry, ChainError> {
         let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
-        let (value, _) = self.entry_of(client, &view, key).await?;
+        let (value, _) = self.verify_entry_proof(client, &view, key).await?;
         Ok(((decode(&view.checkpoint.0)?, decode(&view.proof.0)?), value))
     }
 
@@ -92,7 +92,7 @@ impl ChainClient {
     /// checkpoint.
     pub(crate) async fn newest_entry(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
         let request = |client: Connection| async move { self.proven_entry(&client, key).await };
-        let of = async |validator: &Address| -> Option<ProvenEntry> {
+        let ask_validator = async |validator: &Address| -> Option<ProvenEntry> {
             let (client, _) = self
                 .network
                 .dial_witness(validator, QUICK_CALL_TIMEOUT)
@@ -104,7 +104,7 @@ impl ChainClient {
                 .ok()
         };
 
-        let all = join_all(self.network.validators.iter().map(of))
+        let all = join_all(self.network.validators.iter().map(ask_validator))
             .await
             .into_iter()
             .flatten();
@@ -159,12 +159,12 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if it does not exist, or as [`Self::table_entry`].
     pub async fn asset(&self, id: AssetId) -> Result<AssetInfo, ChainError> {
-        let asset = self.value(&asset_key(id), true).await?;
+        let asset = self.proven_value(&asset_key(id), true).await?;
         let asset = asset.ok_or_else(|| ChainError::NotFound(format!("there is no asset {id}")))?;
         Ok(AssetInfo {
             id,
             asset,
-            terms: self.value(&ASSET_TERMS.key(&id), false).await?,
+            terms: self.proven_value(&ASSET_TERMS.key(&id), false).await?,
         })
     }
 

@@ -40,7 +40,7 @@ fn literal(layout: &Layout) -> String {
 
 /// Returns the entries of `LAYOUTS`, `MODULES`, `TABLES`, `RESULT_CODES` and `RESULT_NAMES`. `open`
 /// and `close` are the brackets of a tuple in the target language.
-fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 5] {
+fn constants(schema: &Schema, open: char, close: char) -> [String; 5] {
     let row = |key: String, cells: String| format!("    {key}: {open}{cells}{close},\n");
     let codes = wmall_chain_runtime::result_codes();
 
@@ -162,7 +162,7 @@ pub fn python(schema: &Schema) -> String {
         python_type(layout, name, &mut out);
     }
 
-    let [layouts, modules, tables, codes, hints] = constants(schema, ('(', ')'));
+    let [layouts, modules, tables, codes, hints] = constants(schema, '(', ')');
     out + &format!(
         "\nLAYOUTS: dict[str, list[Any]] = {{\n{layouts}}}\n\n\
          # The number of each module, and the layouts of its actions and events.\n\
@@ -176,7 +176,7 @@ pub fn python(schema: &Schema) -> String {
     )
 }
 
-fn script_type(layout: &Layout) -> String {
+fn typescript_type(layout: &Layout) -> String {
     match layout {
         Layout::Primitive("unit") => "null".into(),
         Layout::Primitive("string" | "account" | "id") => "string".into(),
@@ -185,21 +185,21 @@ fn script_type(layout: &Layout) -> String {
         Layout::Primitive("u8" | "u16" | "u32") => "number".into(),
         Layout::Primitive(_) => "bigint".into(),
         Layout::Named(name) => name.clone(),
-        Layout::Array(item, _) | Layout::List(item) => format!("Array<{}>", script_type(item)),
-        Layout::Option(item) => format!("{} | null", script_type(item)),
-        Layout::Tuple(items) => format!("[{}]", join(items, ", ", script_type)),
+        Layout::Array(item, _) | Layout::List(item) => format!("Array<{}>", typescript_type(item)),
+        Layout::Option(item) => format!("{} | null", typescript_type(item)),
+        Layout::Tuple(items) => format!("[{}]", join(items, ", ", typescript_type)),
         Layout::Struct(fields) => {
             format!(
                 "{{ {} }}",
                 join(fields, "; ", |(key, field)| format!(
                     "{key}: {}",
-                    script_type(field)
+                    typescript_type(field)
                 ))
             )
         }
         Layout::Enum(variants) => join(variants, "", |(key, content)| match content {
             &UNIT => format!("\n  | {key:?}"),
-            _ => format!("\n  | {{ {key}: {} }}", script_type(content)),
+            _ => format!("\n  | {{ {key}: {} }}", typescript_type(content)),
         }),
     }
 }
@@ -209,7 +209,7 @@ pub fn typescript(schema: &Schema) -> String {
         schema.types.iter().chain(&unions(schema)),
         "",
         |(name, layout)| {
-            format!("export type {name} = {};\n", script_type(layout)).replace("= \n", "=\n")
+            format!("export type {name} = {};\n", typescript_type(layout)).replace("= \n", "=\n")
         },
     );
     let names = join(&schema.types, "", |(name, _)| {
@@ -219,12 +219,12 @@ pub fn typescript(schema: &Schema) -> String {
         format!(
             "  {:?}: [{}, {}];\n",
             schema.table_name(table),
-            script_type(&table.key),
-            script_type(&table.value)
+            typescript_type(&table.key),
+            typescript_type(&table.value)
         )
     });
 
-    let [layouts, modules, tables, codes, hints] = constants(schema, ('[', ']'));
+    let [layouts, modules, tables, codes, hints] = constants(schema, '[', ']');
     format!(
         "/** {NOTICE} */\n\n{types}\nexport interface Types {{\n{names}}}\n\n\
          /** The key and the value of each table. */\nexport interface Tables {{\n{entries}}}\n\n\

@@ -66,7 +66,7 @@ struct Sources {
 }
 
 /// Lists the files under `directory` recursively, in sorted order and without tests.
-fn files(directory: &Path) -> Vec<PathBuf> {
+fn source_files(directory: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<_> = directory
         .read_dir()
         .unwrap()
@@ -79,7 +79,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
         .into_iter()
         .flat_map(|path| {
             if path.is_dir() {
-                files(&path)
+                source_files(&path)
             } else {
                 vec![path]
             }
@@ -121,7 +121,7 @@ fn module_of(file: &Path) -> Option<String> {
 /// Resolves `path` as written in `file`. Prefers a definition in a module that `path` names, and
 /// then the definition closest to `file` in the directory tree. Panics if there is none, or on a
 /// tie.
-fn closest<'a, T>(
+fn closest_definition<'a, T>(
     all: &'a BTreeMap<String, Vec<(PathBuf, T)>>,
     path: &syn::Path,
     file: &Path,
@@ -149,12 +149,12 @@ fn closest<'a, T>(
         .unwrap_or_else(|| panic!("{}: no definition of {name}", file.display()));
     let best = found.iter().max_by_key(|one| closeness(one)).unwrap();
 
-    let rivals = found
+    let best_matches = found
         .iter()
         .filter(|other| closeness(other) == closeness(best))
         .count();
     assert_eq!(
-        rivals,
+        best_matches,
         1,
         "{}: {name} is ambiguous; write it with its module",
         file.display()
@@ -249,14 +249,14 @@ impl Sources {
                     .collect();
 
                 let (file, value) =
-                    closest(&BTreeMap::from([(name, found)]), &path.path, file).clone();
+                    closest_definition(&BTreeMap::from([(name, found)]), &path.path, file).clone();
                 self.literal(&value, &file)
             }
             _ => panic!("{}: expected a literal or a constant", file.display()),
         }
     }
 
-    fn fields(&self, fields: &Fields, file: &Path, schema: &mut Schema) -> Layout {
+    fn layout_of_fields(&self, fields: &Fields, file: &Path, schema: &mut Schema) -> Layout {
         let mut layouts = Vec::from_iter(
             fields
                 .iter()
@@ -276,15 +276,18 @@ impl Sources {
 
     /// Returns the layout of a type defined in the sources, and adds structs and enums to the
     /// schema. The name of a type in a runtime module is prefixed with the module's name.
-    fn defined(&self, path: &syn::Path, file: &Path, schema: &mut Schema) -> Layout {
-        let (file, item) = closest(&self.types, path, file);
+    fn layout_of_definition(&self, path: &syn::Path, file: &Path, schema: &mut Schema) -> Layout {
+        let (file, item) = closest_definition(&self.types, path, file);
         let (name, layout) = match item {
-            Item::Struct(found) => (&found.ident, self.fields(&found.fields, file, schema)),
+            Item::Struct(found) => (
+                &found.ident,
+                self.layout_of_fields(&found.fields, file, schema),
+            ),
             Item::Enum(found) => {
                 let variant = |one: &syn::Variant| {
                     (
                         snake_case(&one.ident.to_string()),
-                        self.fields(&one.fields, file, schema),
+                        self.layout_of_fields(&one.fields, file, schema),
                     )
                 };
                 (
@@ -312,8 +315,8 @@ impl Sources {
         Layout::Named(name)
     }
 
-    fn layout(&self, of: &Type, file: &Path, schema: &mut Schema) -> Layout {
-        let path = match of {
+    fn layout(&self, rust_type: &Type, file: &Path, schema: &mut Schema) -> Layout {
+        let path = match rust_type {
             Type::Tuple(tuple) if tuple.elems.is_empty() => return UNIT,
             Type::Tuple(tuple) => {
                 return Layout::Tuple(
@@ -358,7 +361,7 @@ impl Sources {
                 .find(|known| *known == name)
             {
                 Some(primitive) => Layout::Primitive(primitive),
-                None => self.defined(path, file, schema),
+                None => self.layout_of_definition(path, file, schema),
             },
         }
     }
@@ -414,7 +417,7 @@ impl Schema {
         let mut items = Vec::new();
         for file in ["rbft", "ledger", "runtime"]
             .iter()
-            .flat_map(|name| files(&repository.join(format!("chain/{name}/src"))))
+            .flat_map(|name| source_files(&repository.join(format!("chain/{name}/src"))))
         {
             let parsed = syn::parse_file(&std::fs::read_to_string(&file).unwrap()).unwrap();
             items.extend(parsed.items.into_iter().map(|item| (file.clone(), item)));
@@ -426,7 +429,7 @@ impl Schema {
             .for_each(|(file, item)| sources.add(file, item));
 
         for name in ROOTS {
-            sources.defined(
+            sources.layout_of_definition(
                 &syn::parse_str(name).unwrap(),
                 &repository.join("chain/ledger/src/lib.rs"),
                 &mut schema,

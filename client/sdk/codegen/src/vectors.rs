@@ -8,7 +8,7 @@ use wmall_ledger::{AssetId, Body, Event, Transaction, Unsigned, encode};
 use crate::sources::{Layout, Schema, UNIT};
 
 /// Encodes a value whose fields all differ. `variant` selects the variant of each enum, and whether options are set.
-fn sample(schema: &Schema, layout: &Layout, variant: usize, out: &mut Vec<u8>) {
+fn encode_sample(schema: &Schema, layout: &Layout, variant: usize, out: &mut Vec<u8>) {
     let fill = |out: &mut Vec<u8>, length: usize| {
         out.extend(
             (out.len()..)
@@ -28,26 +28,26 @@ fn sample(schema: &Schema, layout: &Layout, variant: usize, out: &mut Vec<u8>) {
         Layout::Primitive(number) => fill(out, number[1..].parse::<usize>().unwrap() / 8),
         Layout::Fixed(length) => fill(out, *length),
         Layout::Array(item, length) => {
-            (0..*length).for_each(|_| sample(schema, item, variant, out))
+            (0..*length).for_each(|_| encode_sample(schema, item, variant, out))
         }
         Layout::List(item) => {
             out.extend(4u64.to_le_bytes());
-            (0..4).for_each(|variant| sample(schema, item, variant, out));
+            (0..4).for_each(|variant| encode_sample(schema, item, variant, out));
         }
         Layout::Option(_) if variant % 3 == 2 => out.push(0),
         Layout::Option(item) => {
             out.push(1);
-            sample(schema, item, variant, out);
+            encode_sample(schema, item, variant, out);
         }
         Layout::Tuple(items) => items
             .iter()
-            .for_each(|item| sample(schema, item, variant, out)),
+            .for_each(|item| encode_sample(schema, item, variant, out)),
         Layout::Struct(fields) => fields
             .iter()
-            .for_each(|(_, field)| sample(schema, field, variant, out)),
+            .for_each(|(_, field)| encode_sample(schema, field, variant, out)),
         Layout::Enum(variants) => {
             out.extend(((variant % variants.len()) as u32).to_le_bytes());
-            sample(schema, &variants[variant % variants.len()].1, variant, out);
+            encode_sample(schema, &variants[variant % variants.len()].1, variant, out);
         }
         Layout::Named(_) => unreachable!(),
     }
@@ -63,7 +63,7 @@ fn samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
     };
     let one = |variant| {
         let mut out = Vec::new();
-        sample(schema, layout, variant, &mut out);
+        encode_sample(schema, layout, variant, &mut out);
         out
     };
 

@@ -7,13 +7,13 @@ use jsonrpsee_ws_client::WsClient;
 use wmall_ledger::{CertifiedCheckpoint, LightClient, decode};
 use wmall_rbft::Zip215;
 
-use crate::epochs::{Epochs, read};
+use crate::epochs::{Epochs, read_epoch_file};
 use crate::error::{ChainError, failed};
 use crate::network::{Followed, Network};
 use crate::rpc::LightApiClient;
 
 /// Advances `light` past the end of `epoch`.
-fn follow_end(
+fn follow_epoch_end(
     light: &mut LightClient,
     epoch: u64,
     end: &CertifiedCheckpoint,
@@ -36,10 +36,10 @@ impl Network {
             };
             let mut numbered = (0..).zip(ends);
             *newest <= ends.len() as u64
-                && numbered.all(|(epoch, end)| follow_end(&mut light, epoch, end).is_ok())
+                && numbered.all(|(epoch, end)| follow_epoch_end(&mut light, epoch, end).is_ok())
         };
 
-        let (newest, ends) = read(file).filter(is_valid).unwrap_or_default();
+        let (newest, ends) = read_epoch_file(file).filter(is_valid).unwrap_or_default();
         *self.epochs() = Epochs {
             ends,
             newest,
@@ -64,7 +64,7 @@ impl Network {
                 Some(end) => end,
                 None => decode(&client.checkpoint(Some(ended)).await.map_err(failed)?.0)?,
             };
-            follow_end(&mut light, ended, &end)?;
+            follow_epoch_end(&mut light, ended, &end)?;
 
             let mut epochs = self.epochs();
             if epochs.current() == ended {

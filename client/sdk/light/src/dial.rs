@@ -22,11 +22,11 @@ use wmall_proto::Address;
 use wmall_proto::address::Host;
 
 use crate::error::{ChainError, failed};
-use crate::pool::{Connection, Pool, Pooled};
+use crate::pool::{Connection, Pool, PooledConnection};
 use crate::rpc::LightApiClient;
 
 /// Timeout for each step of establishing a connection.
-pub(crate) const DIAL: Duration = Duration::from_secs(3);
+pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for a call that does not wait for a block. After it, the client tries the next validator.
 pub const QUICK_CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connect timeout for each IP address that a host name resolves to, except the last.
@@ -34,7 +34,7 @@ const PER_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the status call on a pooled connection, which a NAT or a restart may have broken.
 const REUSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the cached status of a remote validator may be reused.
-const STATUS_LIFE: Duration = Duration::from_secs(1);
+const STATUS_TTL: Duration = Duration::from_secs(1);
 /// Maximum size of a response in bytes. Validators send nothing larger.
 const MAX_RESPONSE_BYTES: u32 = 64 << 20;
 
@@ -59,7 +59,7 @@ impl Dialer {
         chain: Hex,
         timeout: Duration,
     ) -> Result<Self, ChainError> {
-        let tls = config.access.as_ref().map(load).transpose()?;
+        let tls = config.access.as_ref().map(load_access).transpose()?;
         Ok(Self {
             timeout,
             tls,
@@ -82,7 +82,7 @@ impl Dialer {
     }
 
     /// Rejects the status of a validator whose chain id differs from that of the client's genesis.
-    pub(crate) fn same_chain(&self, status: StatusView) -> Result<StatusView, ChainError> {
+    pub(crate) fn ensure_same_chain(&self, status: StatusView) -> Result<StatusView, ChainError> {
         match status.chain == self.chain {
             true => Ok(status),
             false => Err(ChainError::other_chain(&self.genesis, self.chain, &status)),
@@ -96,14 +96,17 @@ impl Dialer {
         validator: &Address,
         limit: Duration,
     ) -> Result<(Connection, StatusView), ChainError> {
-        if let Some(Pooled { connection, .. }) = self.pool.unused(validator) {
+        if let Some(PooledConnection { connection, .. }) = self.pool.find_idle(validator) {
             self.pool.remove(&connection);
-            if let Ok(checked) = self.check(validator, connection, REUSE_TIMEOUT).await {
+            if let Ok(checked) = self
+                .check_and_pool(validator, connection, REUSE_TIMEOUT)
+                .await
+            {
                 return Ok(checked);
             }
         }
 
-        self.check(
+        self.check_and_pool(
             validator,
             Arc::new(self.dial(validator).await?),
             limit.max(QUICK_CALL_TIMEOUT),
@@ -117,33 +120,34 @@ impl Dialer {
         validator: &Address,
         limit: Duration,
     ) -> Result<(Connection, StatusView), ChainError> {
-        let is_recent =
-            |pooled: &Pooled| pooled.checked.elapsed() < STATUS_LIFE && !validator.is_loopback();
-        match self.pool.unused(validator).filter(is_recent) {
+        let is_recent = |pooled: &PooledConnection| {
+            pooled.checked_at.elapsed() < STATUS_TTL && !validator.is_loopback()
+        };
+        match self.pool.find_idle(validator).filter(is_recent) {
             Some(pooled) => Ok((pooled.connection, pooled.status)),
             None => Box::pin(self.dial_with_status(validator, limit)).await,
         }
     }
 
     /// Fetches the validator's status, checks its chain id, and adds the connection to the pool.
-    async fn check(
+    async fn check_and_pool(
         &self,
         validator: &Address,
         connection: Connection,
         limit: Duration,
     ) -> Result<(Connection, StatusView), ChainError> {
-        let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
+        let timed_out = |_| ChainError::Unreachable(format!("{validator}: timed out"));
         let status = tokio::time::timeout(limit, connection.status())
             .await
-            .map_err(late)?
+            .map_err(timed_out)?
             .map_err(failed)?;
-        let status = self.same_chain(status)?;
+        let status = self.ensure_same_chain(status)?;
 
-        let pooled = Pooled {
+        let pooled = PooledConnection {
             validator: validator.clone(),
             connection,
             status,
-            checked: Instant::now(),
+            checked_at: Instant::now(),
         };
         self.pool.add(pooled.clone());
         Ok((pooled.connection, pooled.status))
@@ -158,7 +162,7 @@ impl Dialer {
 
     /// Connects to a validator.
     pub async fn dial(&self, validator: &Address) -> Result<WsClient, ChainError> {
-        self.dial_counting(validator, self.timeout + DIAL, Arc::default())
+        self.dial_counting(validator, self.timeout + DIAL_TIMEOUT, Arc::default())
             .await
     }
 
@@ -173,15 +177,15 @@ impl Dialer {
         let unreachable =
             |why: &dyn std::fmt::Display| ChainError::Unreachable(format!("{validator}: {why}"));
         let builder = WsClientBuilder::default()
-            .connection_timeout(DIAL)
+            .connection_timeout(DIAL_TIMEOUT)
             .request_timeout(timeout);
         let builder = builder.max_response_size(MAX_RESPONSE_BYTES);
         let url = format!("ws://{validator}");
 
-        let late = |_| unreachable(&"timed out");
-        let stream = tokio::time::timeout(DIAL, connect(validator))
+        let timed_out = |_| unreachable(&"timed out");
+        let stream = tokio::time::timeout(DIAL_TIMEOUT, connect(validator))
             .await
-            .map_err(late)?;
+            .map_err(timed_out)?;
         let stream = stream.map_err(|e| unreachable(&e))?;
 
         let connected = match &self.tls {
@@ -191,9 +195,10 @@ impl Dialer {
                     .await
             }
             Some((tls, headers)) => {
-                let secured = tokio::time::timeout(DIAL, secure(tls, validator, stream))
-                    .await
-                    .map_err(late)?;
+                let secured =
+                    tokio::time::timeout(DIAL_TIMEOUT, tls_handshake(tls, validator, stream))
+                        .await
+                        .map_err(timed_out)?;
                 let stream = secured.map_err(|e| unreachable(&e))?;
                 let mut headers = headers.clone();
                 if let Some(proof) = self.session.get() {
@@ -231,7 +236,7 @@ fn host(validator: &Address) -> String {
 /// Connects to the first resolved address that accepts. Each address has its own timeout, so that a dead one
 /// does not block the rest.
 async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
-    let mut last = std::io::ErrorKind::NotFound.into();
+    let mut last_error = std::io::ErrorKind::NotFound.into();
     let mut addresses = tokio::net::lookup_host((host(validator), validator.port()))
         .await?
         .peekable();
@@ -240,19 +245,19 @@ async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
         let limit = if addresses.peek().is_some() {
             PER_ADDRESS_TIMEOUT
         } else {
-            DIAL
+            DIAL_TIMEOUT
         };
         match tokio::time::timeout(limit, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
-            Ok(Err(error)) => last = error,
-            Err(_) => last = std::io::ErrorKind::TimedOut.into(),
+            Ok(Err(error)) => last_error = error,
+            Err(_) => last_error = std::io::ErrorKind::TimedOut.into(),
         }
     }
 
-    Err(last)
+    Err(last_error)
 }
 
-async fn secure(
+async fn tls_handshake(
     tls: &TlsConnector,
     validator: &Address,
     stream: TcpStream,
@@ -262,8 +267,8 @@ async fn secure(
 }
 
 /// Builds the TLS connector and the authorization header from the files that `access` names.
-fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
-    let at = |path: &Path, why: &dyn std::fmt::Display| ChainError::Access {
+fn load_access(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
+    let file_error = |path: &Path, why: &dyn std::fmt::Display| ChainError::Access {
         path: path.display().to_string(),
         why: why.to_string(),
     };
@@ -271,26 +276,29 @@ fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
     let token = &access.token;
 
     let mut roots = rustls::RootCertStore::empty();
-    let pem = text::read_trimmed(authorities).map_err(|e| at(authorities, &e))?;
+    let pem = text::read_trimmed(authorities).map_err(|e| file_error(authorities, &e))?;
     for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
         let certificate =
-            certificate.map_err(|_| at(authorities, &"not a valid PEM certificate"))?;
-        roots.add(certificate).map_err(|e| at(authorities, &e))?;
+            certificate.map_err(|_| file_error(authorities, &"not a valid PEM certificate"))?;
+        roots
+            .add(certificate)
+            .map_err(|e| file_error(authorities, &e))?;
     }
 
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let client =
         rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let client = client
-        .map_err(|e| at(authorities, &e))?
+        .map_err(|e| file_error(authorities, &e))?
         .with_root_certificates(roots)
         .with_no_client_auth();
 
     let shown: Token = text::read(token)
-        .map_err(|e| at(token, &e))?
+        .map_err(|e| file_error(token, &e))?
         .parse()
-        .map_err(|why: String| at(token, &why))?;
-    let mut value = HeaderValue::from_str(&format!("Bearer {shown}")).map_err(|e| at(token, &e))?;
+        .map_err(|why: String| file_error(token, &why))?;
+    let mut value =
+        HeaderValue::from_str(&format!("Bearer {shown}")).map_err(|e| file_error(token, &e))?;
     value.set_sensitive(true);
     let mut headers = HeaderMap::new();
     headers.insert("authorization", value);

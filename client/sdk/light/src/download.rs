@@ -17,11 +17,11 @@ use crate::error::{ChainError, failed};
 use crate::network::Network;
 use crate::rpc::LightApiClient;
 
-/// A download has stalled if fewer than [`MIN_BYTES`] arrive in this time.
-const STALL: Duration = Duration::from_secs(10);
-const MIN_BYTES: usize = 32 << 10;
+/// A download has stalled if fewer than [`MIN_BYTES_PER_WINDOW`] arrive in this time.
+const STALL_WINDOW: Duration = Duration::from_secs(10);
+const MIN_BYTES_PER_WINDOW: usize = 32 << 10;
 /// Timeout for a long call, which allows for the largest block on the slowest supported link.
-const LONGEST: Duration = Duration::from_secs(3600);
+const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(3600);
 
 impl Network {
     /// Connects to the nearest up-to-date validator, for a call that reads its whole state.
@@ -29,7 +29,7 @@ impl Network {
         let (validator, _) = self.choose_validator(self.nearest().await, |_| 0).await?;
 
         self.dialer
-            .dial_counting(validator, LONGEST, Arc::default())
+            .dial_counting(validator, LONG_CALL_TIMEOUT, Arc::default())
             .await
     }
 
@@ -78,15 +78,17 @@ impl Network {
         let received = Arc::<AtomicUsize>::default();
         let client = self
             .dialer
-            .dial_counting(validator, LONGEST, received.clone())
+            .dial_counting(validator, LONG_CALL_TIMEOUT, received.clone())
             .await
             .ok()?;
 
         let mut response = std::pin::pin!(client.block_proof(height));
         loop {
-            match tokio::time::timeout(STALL, &mut response).await {
+            match tokio::time::timeout(STALL_WINDOW, &mut response).await {
                 Ok(response) => return response.ok(),
-                Err(_) if received.swap(0, Ordering::Relaxed) < MIN_BYTES => return None,
+                Err(_) if received.swap(0, Ordering::Relaxed) < MIN_BYTES_PER_WINDOW => {
+                    return None;
+                }
                 Err(_) => {}
             }
         }

@@ -40,7 +40,7 @@ impl Epochs {
     }
 
     /// The number of validators in the current epoch, unless it is epoch 0.
-    pub(crate) fn size(&self) -> Option<usize> {
+    pub(crate) fn validator_count(&self) -> Option<usize> {
         Some(self.ends.last()?.checkpoint.next.as_ref()?.1.len())
     }
 
@@ -85,7 +85,7 @@ impl Epochs {
 
     fn save(&self, file: &Path) -> std::io::Result<()> {
         // Another process may already have saved a later epoch.
-        if read(file)
+        if read_epoch_file(file)
             .is_some_and(|(newest, ends)| (ends.len(), newest) >= (self.ends.len(), self.newest))
         {
             return Ok(());
@@ -99,6 +99,6 @@ impl Epochs {
 }
 
 /// Reads the newest epoch and the epoch-ending checkpoints from `file`, without verifying them.
-pub(crate) fn read(file: &Path) -> Option<(u64, Vec<CertifiedCheckpoint>)> {
+pub(crate) fn read_epoch_file(file: &Path) -> Option<(u64, Vec<CertifiedCheckpoint>)> {
     decode(&std::fs::read(file).ok()?).ok()
 }

@@ -17,7 +17,7 @@ use wmall_chain_base::StatusView;
 use crate::ChainError;
 
 /// The address of each configured validator, with its status or error.
-pub(crate) type Answers = [(Address, Result<StatusView, ChainError>)];
+pub(crate) type StatusReports = [(Address, Result<StatusView, ChainError>)];
 
 /// A health check of the ledger, with the details to report when it fails.
 #[derive(Clone, Copy)]
@@ -31,7 +31,7 @@ pub struct ChainPromise {
     /// What the operator should do when the check fails.
     pub advice: &'static str,
     /// Runs the check, and describes the problem if it fails.
-    broken: fn(&Answers) -> Option<String>,
+    diagnose: fn(&StatusReports) -> Option<String>,
 }
 
 /// The first eight entries of [`CHAIN_CHECKS`]. Deprecated: it cannot grow, because an array's length is part
@@ -48,7 +48,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "At least one configured validator responds",
         advice: "check that the validators are running, then check the addresses, `authorities` and `token` \
              under `[chain]` in the client's configuration",
-        broken: |answers| {
+        diagnose: |answers| {
             let first = answers.first()?.1.as_ref().err()?;
             (!any_responds(answers)).then(|| format!("cannot reach the chain: {first}"))
         },
@@ -59,7 +59,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "A quorum of validators is producing blocks",
         advice: "start the validators that are down; if too many were wiped or restored from a backup, resume \
              the chain: see docs/runbook.md",
-        broken: stopped,
+        diagnose: explain_stop,
     },
     ChainPromise {
         code: "CHAIN_AT_RISK",
@@ -67,14 +67,14 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "The chain can lose one more validator without stopping",
         advice: "start the validators that are down, and restart no others until they are back; `wmall chain \
              status` lists them",
-        broken: |answers| {
+        diagnose: |answers| {
             let Voters {
                 count,
                 size,
                 quorum,
             } = voters(answers)?;
             (count == quorum).then(|| {
-                let stranded = named("; cut off or far behind", answers, |s| is_stranded(answers, s))
+                let stranded = list_matching("; cut off or far behind", answers, |s| is_stranded(answers, s))
                     .unwrap_or_default();
                 format!(
                     "only {count} of {size} validators are voting; losing one more stops the chain{stranded}"
@@ -88,8 +88,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "Archiving keeps up with block production",
         advice: "find out why the store is not accepting blocks: check the other health findings and `wmall \
              chain status`; do not restart the validators",
-        broken: |answers| {
-            let waiting = heard(answers).find(|status| status.state == "waiting")?;
+        diagnose: |answers| {
+            let waiting = received_statuses(answers).find(|status| status.state == "waiting")?;
             let why = waiting
                 .archive_error
                 .as_deref()
@@ -105,8 +105,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "All validators compute the same state",
         advice: "stop the validator, keep its data directory for investigation, and start it with a new one: \
              see docs/guides/recover.md",
-        broken: |answers| {
-            named("state differs from the quorum's", answers, |s| {
+        diagnose: |answers| {
+            list_matching("state differs from the quorum's", answers, |s| {
                 s.state == "diverged"
             })
         },
@@ -117,8 +117,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "Every configured validator responds",
         advice: "start these validators or check the network; remove permanently retired ones from the \
              client's configuration",
-        broken: |answers| {
-            heard(answers).next()?;
+        diagnose: |answers| {
+            received_statuses(answers).next()?;
             let silent = answers
                 .iter()
                 .filter(|(_, answer)| answer.as_ref().is_err_and(|e| !e.is_other_chain()));
@@ -132,8 +132,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "Validators can write to the archive",
         advice: "check that the store accepts writes, and that the validators' certificates are valid and have \
              write access",
-        broken: |answers| {
-            named("cannot write to the archive", answers, |s| {
+        diagnose: |answers| {
+            list_matching("cannot write to the archive", answers, |s| {
                 s.archive_error.is_some()
             })
         },
@@ -144,8 +144,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "Each validator's clock is within 2.5 s of the primary's",
         advice: "synchronise the clock with NTP and restart the validator; if all validators but the primary \
              are listed, fix the primary's clock",
-        broken: |answers| {
-            named(
+        diagnose: |answers| {
+            list_matching(
                 "clock differs from the primary's by more than 2.5 s",
                 answers,
                 StatusView::is_clock_off,
@@ -158,14 +158,14 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "The chain has a single certified history",
         advice: "stop accepting payments and keep every data directory; the chain's members must decide which \
              history to keep: see docs/runbook.md",
-        broken: |answers| explained(answers, |s| s.fork.clone()),
+        diagnose: |answers| group_by_reason(answers, |s| s.fork.clone()),
     },
     ChainPromise {
         code: "CHAIN_MISMATCH",
         severity: Severity::Error,
         promise: "The client's genesis matches the chain that the validators run",
         advice: "correct `genesis` or `validators` under `[chain]` in the client's configuration",
-        broken: |answers| {
+        diagnose: |answers| {
             let mut errors = answers
                 .iter()
                 .filter_map(|(_, answer)| answer.as_ref().err());
@@ -180,22 +180,22 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "Every archived block is in the store",
         advice: "do not run `wmall meta allow-deletion`; keep all validators and data nodes running while the \
              validators rewrite the missing files",
-        broken: |answers| explained(answers, |s| s.archive.as_ref()?.gap.clone()),
+        diagnose: |answers| group_by_reason(answers, |s| s.archive.as_ref()?.gap.clone()),
     },
     ChainPromise {
         code: "ARCHIVE_WEAK",
         severity: Severity::Warning,
         promise: "The archive is durable enough for validators to prune their blocks",
         advice: "keep the chain's buckets in a pool that survives the loss of a node, with `--retain forever`",
-        broken: |answers| explained(answers, |s| s.archive.as_ref()?.weakness.clone()),
+        diagnose: |answers| group_by_reason(answers, |s| s.archive.as_ref()?.weakness.clone()),
     },
     ChainPromise {
         code: "VALIDATOR_DISK_FULL",
         severity: Severity::Error,
         promise: "Validators have the disk space to accept transactions",
         advice: "free or add space on the volume of `data_dir`; no restart is needed",
-        broken: |answers| {
-            explained(answers, |s| {
+        diagnose: |answers| {
+            group_by_reason(answers, |s| {
                 let free = show_bytes(s.disk.filter(|disk| disk.full)?.free_bytes);
                 Some(format!(
                     "the disk is nearly full ({free} free), so transactions are rejected"
@@ -208,8 +208,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         severity: Severity::Warning,
         promise: "Validators have the disk space to take snapshots",
         advice: "free or add space on the volume of `data_dir`; no restart is needed",
-        broken: |answers| {
-            explained(answers, |s| {
+        diagnose: |answers| {
+            group_by_reason(answers, |s| {
                 let free = show_bytes(s.disk.filter(|disk| disk.low && !disk.full)?.free_bytes);
                 Some(format!(
                     "the disk is low on space ({free} free), so no snapshot is taken"
@@ -223,12 +223,12 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "Chain time is not ahead of the validators' wall clocks",
         advice: "check the validators' clocks; if they are correct, wait until they catch up, because chain \
              time never goes back",
-        broken: |answers| {
-            let most = heard(answers)
+        diagnose: |answers| {
+            let most = received_statuses(answers)
                 .filter(|s| s.is_chain_time_ahead())
                 .max_by_key(|s| s.chain_time_ahead_ms)?;
             let ahead = show_ms(most.chain_time_ahead_ms / 1000 * 1000);
-            named(
+            list_matching(
                 &format!("chain time is up to {ahead} ahead of the clock"),
                 answers,
                 StatusView::is_chain_time_ahead,
@@ -241,8 +241,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "No validator is waiting to rejoin",
         advice: "keep the validator running; only one validator can rejoin every ten minutes, and only while a \
              quorum is voting",
-        broken: |answers| {
-            explained(answers, |s| {
+        diagnose: |answers| {
+            group_by_reason(answers, |s| {
                 Some(match s.rejoin?.wait_ms.div_ceil(1000) {
                     0 => "lost its vote log; waiting for a quorum to let it rejoin".into(),
                     seconds => format!(
@@ -258,8 +258,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         severity: Severity::Warning,
         promise: "Only listed followers can read the chain",
         advice: "list the followers' keys in `[followers] allow` of each validator, or set `allow = []`",
-        broken: |answers| {
-            named(
+        diagnose: |answers| {
+            list_matching(
                 "any peer that has the genesis can connect and read the chain",
                 answers,
                 |s| s.followers_open,
@@ -271,12 +271,12 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         severity: Severity::Error,
         promise: "Every node supports the chain's protocol version",
         advice: "install the release that the other validators run, and restart the node",
-        broken: |answers| {
-            let versions = heard(answers).filter_map(|s| s.protocol.as_ref());
+        diagnose: |answers| {
+            let versions = received_statuses(answers).filter_map(|s| s.protocol.as_ref());
             let needed = versions
                 .map(|protocol| protocol.next.unwrap_or(protocol.current))
                 .max()?;
-            explained(answers, |s| {
+            group_by_reason(answers, |s| {
                 let newest = s.protocol.as_ref().map_or(1, |protocol| protocol.newest);
                 (newest < needed)
                     .then(|| format!("supports protocol {newest}, but the chain needs {needed}"))
@@ -288,8 +288,10 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         severity: Severity::Warning,
         promise: "The points in the basket are worth the POINT minted against them",
         advice: "`wmall reserve show` has the figures; the council must take this up with the merchant: see docs/runbook.md",
-        broken: |answers| {
-            let assets = &heard(answers).max_by_key(|s| s.height)?.underbacked_assets;
+        diagnose: |answers| {
+            let assets = &received_statuses(answers)
+                .max_by_key(|s| s.height)?
+                .underbacked_assets;
             (!assets.is_empty()).then(|| {
                 format!("the basket's points of the assets {assets:?} have lost too much value")
             })
@@ -300,8 +302,10 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         severity: Severity::Warning,
         promise: "Merchants cover the shortfalls of their deposits in time",
         advice: "these merchants cannot award points until they pay with `wmall settlement deposit`",
-        broken: |answers| {
-            let names = &heard(answers).max_by_key(|s| s.height)?.overdue_merchants;
+        diagnose: |answers| {
+            let names = &received_statuses(answers)
+                .max_by_key(|s| s.height)?
+                .overdue_merchants;
             (!names.is_empty()).then(|| format!("a shortfall is overdue at {names:?}"))
         },
     },
@@ -310,8 +314,10 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         severity: Severity::Warning,
         promise: "The association replaces validators that have equivocated",
         advice: "the next roll call replaces it if an elected candidate is running; `wmall gov show` lists them",
-        broken: |answers| {
-            let keys = &heard(answers).max_by_key(|s| s.height)?.seated_offenders;
+        diagnose: |answers| {
+            let keys = &received_statuses(answers)
+                .max_by_key(|s| s.height)?
+                .seated_offenders;
             let keys = Vec::from_iter(keys.iter().map(|key| wmall_ledger::show_key(&key.0)));
             (!keys.is_empty()).then(|| {
                 format!(
@@ -326,8 +332,10 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         severity: Severity::Warning,
         promise: "Enough attestors report for the storage rewards",
         advice: "each attestor must keep `wmall node attest` running; `wmall equity show` lists who has reported",
-        broken: |answers| {
-            let is_missing = heard(answers).max_by_key(|s| s.height)?.storage_unattested;
+        diagnose: |answers| {
+            let is_missing = received_statuses(answers)
+                .max_by_key(|s| s.height)?
+                .storage_unattested;
             is_missing.then(|| {
                 "the last storage rewards were not paid, because too few attestors reported".into()
             })
@@ -357,12 +365,12 @@ pub fn finding_codes() -> Vec<&'static str> {
 
 /// Runs all of [`CHAIN_CHECKS`] on the result of `ChainClient::statuses`, and
 /// returns a finding for each failed check.
-pub fn chain_health(answers: &Answers) -> Vec<Finding> {
+pub fn chain_health(answers: &StatusReports) -> Vec<Finding> {
     let finding = |&ChainPromise {
                        code,
                        severity,
                        advice,
-                       broken,
+                       diagnose: broken,
                        ..
                    }: &ChainPromise| {
         Some(Finding {
@@ -377,18 +385,18 @@ pub fn chain_health(answers: &Answers) -> Vec<Finding> {
 }
 
 /// Explains why the chain produces no blocks. Returns `None` if it is running or no validator responds.
-pub fn halt_of(answers: &Answers) -> Option<String> {
+pub fn halt_of(answers: &StatusReports) -> Option<String> {
     chain_halt(&chain_health(answers)).map(|finding| finding.what.clone())
 }
 
-fn stopped(answers: &Answers) -> Option<String> {
+fn explain_stop(answers: &StatusReports) -> Option<String> {
     let Voters {
         count,
         size,
         quorum,
     } = voters(answers)?;
 
-    if count < quorum && heard(answers).all(|status| status.seat.is_none()) {
+    if count < quorum && received_statuses(answers).all(|status| status.seat.is_none()) {
         return Some(format!(
             "only followers respond, and they are connected to {count} of {size} validators; the other \
              validators are down, or do not list these followers in `followers.allow`"
@@ -397,12 +405,12 @@ fn stopped(answers: &Answers) -> Option<String> {
 
     if count < quorum {
         let causes = [
-            named("; stopped by a fork", answers, |s| s.fork.is_some()),
-            named("; cut off or far behind", answers, |s| {
+            list_matching("; stopped by a fork", answers, |s| s.fork.is_some()),
+            list_matching("; cut off or far behind", answers, |s| {
                 is_stranded(answers, s)
             }),
-            named("; vote log lost", answers, |s| s.rejoin.is_some()),
-            explained(answers, |s| {
+            list_matching("; vote log lost", answers, |s| s.rejoin.is_some()),
+            group_by_reason(answers, |s| {
                 Some(format!(
                     "catching up to block {}, which the archive has certified",
                     s.adopting_height?
@@ -417,9 +425,11 @@ fn stopped(answers: &Answers) -> Option<String> {
     }
 
     // A stall at a lagging validator is a local problem. CHAIN_WAITS covers a stall caused by the archive.
-    let height = heard(answers).map(|status| status.height).max()?;
-    let stalled =
-        heard(answers).find(|s| s.is_stalled() && s.height == height && s.state != "waiting")?;
+    let height = received_statuses(answers)
+        .map(|status| status.height)
+        .max()?;
+    let stalled = received_statuses(answers)
+        .find(|s| s.is_stalled() && s.height == height && s.state != "waiting")?;
     let waited = show_ms(stalled.stalled_ms / 1000 * 1000);
     Some(format!(
         "transactions have been pending at {} for {waited} without a new block",
@@ -428,7 +438,7 @@ fn stopped(answers: &Answers) -> Option<String> {
 }
 
 /// Returns whether any validator responds, even if it runs another chain.
-fn any_responds(answers: &Answers) -> bool {
+fn any_responds(answers: &StatusReports) -> bool {
     answers.iter().any(|(_, answer)| {
         answer
             .as_ref()
@@ -437,9 +447,14 @@ fn any_responds(answers: &Answers) -> bool {
 }
 
 /// Lists the validators for which `why` has an explanation. Equal explanations are merged.
-fn explained(answers: &Answers, why: impl Fn(&StatusView) -> Option<String>) -> Option<String> {
+fn group_by_reason(
+    answers: &StatusReports,
+    why: impl Fn(&StatusView) -> Option<String>,
+) -> Option<String> {
     let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for (why, status) in heard(answers).filter_map(|status| Some((why(status)?, status))) {
+    for (why, status) in
+        received_statuses(answers).filter_map(|status| Some((why(status)?, status)))
+    {
         groups.entry(why).or_default().push(&status.name);
     }
 
@@ -451,7 +466,7 @@ fn explained(answers: &Answers, why: impl Fn(&StatusView) -> Option<String>) -> 
 }
 
 /// Returns the statuses of the validators that responded.
-pub(crate) fn heard(answers: &Answers) -> impl Iterator<Item = &StatusView> {
+pub(crate) fn received_statuses(answers: &StatusReports) -> impl Iterator<Item = &StatusView> {
     answers
         .iter()
         .filter_map(|(_, answer)| answer.as_ref().ok())
@@ -465,7 +480,7 @@ pub(crate) struct Voters {
 }
 
 /// Returns whether a running validator cannot take part while others can: it reaches no quorum, or is far behind.
-pub(crate) fn is_stranded(answers: &Answers, status: &StatusView) -> bool {
+pub(crate) fn is_stranded(answers: &StatusReports, status: &StatusView) -> bool {
     const LAG_BLOCKS: u64 = 40;
     const LAG_MS: u64 = 30_000;
 
@@ -473,7 +488,8 @@ pub(crate) fn is_stranded(answers: &Answers, status: &StatusView) -> bool {
         other.final_height.saturating_sub(status.height) > LAG_BLOCKS
             && other.block_time_ms.saturating_sub(status.block_time_ms) > LAG_MS
     };
-    let others = || heard(answers).filter(|other| other.seat.is_some() && !other.is_cut_off());
+    let others =
+        || received_statuses(answers).filter(|other| other.seat.is_some() && !other.is_cut_off());
 
     // A single faulty validator could claim any height.
     status.is_cut_off() && others().count() > 0
@@ -482,14 +498,15 @@ pub(crate) fn is_stranded(answers: &Answers, status: &StatusView) -> bool {
 
 /// Estimates the voters: the highest connection count reported in the newest epoch, minus the validators
 /// known to abstain or to be stranded. Returns `None` if no validator responds.
-pub(crate) fn voters(answers: &Answers) -> Option<Voters> {
-    let newest = heard(answers).max_by_key(|status| (status.epoch, status.connected))?;
+pub(crate) fn voters(answers: &StatusReports) -> Option<Voters> {
+    let newest =
+        received_statuses(answers).max_by_key(|status| (status.epoch, status.connected))?;
     let count = newest
         .connected
-        .saturating_sub(heard(answers).filter(|s| s.abstains()).count() as u64);
+        .saturating_sub(received_statuses(answers).filter(|s| s.abstains()).count() as u64);
 
     // A stranded validator may or may not be among those connections.
-    let unfit = heard(answers)
+    let unfit = received_statuses(answers)
         .filter(|s| s.abstains() || s.epoch == newest.epoch && is_stranded(answers, s));
     let count = count.min(newest.validators.saturating_sub(unfit.count() as u64));
 
@@ -502,9 +519,13 @@ pub(crate) fn voters(answers: &Answers) -> Option<Voters> {
 
 /// Returns `what` followed by the names of the matching validators, or `None` if no validator
 /// matches.
-fn named(what: &str, answers: &Answers, is: impl Fn(&StatusView) -> bool) -> Option<String> {
-    let names: Vec<&str> = heard(answers)
-        .filter(|s| is(s))
+fn list_matching(
+    what: &str,
+    answers: &StatusReports,
+    predicate: impl Fn(&StatusView) -> bool,
+) -> Option<String> {
+    let names: Vec<&str> = received_statuses(answers)
+        .filter(|s| predicate(s))
         .map(|status| status.name.as_str())
         .collect();
     (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")))

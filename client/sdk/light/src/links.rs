@@ -7,7 +7,7 @@ use wmall_chain_base::{Hex, LinkView, StatusView};
 use wmall_proto::network::{Link, NetworkStatus};
 
 /// How long two validators may take to connect after one of them has started.
-const CONNECTS_WITHIN_MS: u64 = 10_000;
+const CONNECT_GRACE_MS: u64 = 10_000;
 
 /// The links that the validators of the newest epoch report.
 #[derive(Debug, Clone, Default)]
@@ -67,7 +67,7 @@ impl ChainLinks {
     /// Returns the links and the critical sites. A link counts as broken if both its validators run, and have had
     /// time to connect.
     pub fn status(&self) -> NetworkStatus {
-        let is_settled = |link: &LinkView| link.age_ms >= CONNECTS_WITHIN_MS;
+        let is_settled = |link: &LinkView| link.age_ms >= CONNECT_GRACE_MS;
         self.network(|from, link| {
             let mut reverse = self
                 .report_of(link.key)

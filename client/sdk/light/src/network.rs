@@ -26,7 +26,7 @@ const HEAD_START: Duration = Duration::from_millis(20);
 /// supported link.
 const HOME_HEAD_START: Duration = Duration::from_millis(1500);
 /// How long the choice of the nearest validator is cached.
-const NEAREST_FOR: Duration = Duration::from_secs(30);
+const NEAREST_TTL: Duration = Duration::from_secs(30);
 
 /// A light client that knows an epoch's validators, with the epoch-ending checkpoints that lead to that
 /// epoch.
@@ -92,7 +92,7 @@ impl Network {
             .unwrap_or_else(PoisonError::into_inner)
             .get(&home)
             .copied();
-        if let Some((index, _)) = known.filter(|(_, at)| at.elapsed() < NEAREST_FOR) {
+        if let Some((index, _)) = known.filter(|(_, at)| at.elapsed() < NEAREST_TTL) {
             return index;
         }
 
@@ -144,7 +144,7 @@ impl Network {
         let ask = |client: WsClient| async move {
             let (status, links) =
                 tokio::try_join!(client.status(), client.links()).map_err(failed)?;
-            Ok((self.dialer.same_chain(status)?, links))
+            Ok((self.dialer.ensure_same_chain(status)?, links))
         };
 
         ChainLinks::new(
@@ -160,7 +160,7 @@ impl Network {
         let ask = |client: WsClient| async move {
             let (status, backlog) =
                 tokio::try_join!(client.status(), client.backlog()).map_err(failed)?;
-            Ok((self.dialer.same_chain(status)?.height, backlog))
+            Ok((self.dialer.ensure_same_chain(status)?.height, backlog))
         };
 
         let all = self
@@ -199,11 +199,12 @@ impl Network {
         first: usize,
         lacks: impl Fn(&StatusView) -> u64,
     ) -> Result<(&Address, Connection), ChainError> {
-        let mut others = Vec::new();
-        let mut last = ChainError::Unreachable("the configuration lists no validators".into());
+        let mut fallbacks = Vec::new();
+        let mut last_error =
+            ChainError::Unreachable("the configuration lists no validators".into());
 
         for i in 0..self.validators.len() {
-            let is_only_one_left = i + 1 == self.validators.len() && others.is_empty();
+            let is_only_one_left = i + 1 == self.validators.len() && fallbacks.is_empty();
             let limit = if is_only_one_left {
                 self.timeout
             } else {
@@ -224,22 +225,22 @@ impl Network {
                 Ok((client, status)) => {
                     match (status.is_behind(), lacks(&status), status.is_cut_off()) {
                         (false, 0, false) => return Ok((validator, client)),
-                        faults => others.push((faults, (validator, client))),
+                        faults => fallbacks.push((faults, (validator, client))),
                     }
                 }
                 Err(error) => {
                     let mut nearest = self.nearest.lock().unwrap_or_else(PoisonError::into_inner);
                     nearest.retain(|_, (index, _)| self.validators[*index] != *validator);
-                    last = error;
+                    last_error = error;
                 }
             }
         }
 
-        others
+        fallbacks
             .into_iter()
             .min_by_key(|(faults, _)| *faults)
             .map(|(_, chosen)| chosen)
-            .ok_or(last)
+            .ok_or(last_error)
     }
 
     /// Returns a proven block, and the checkpoints that end the epochs before it.
@@ -260,7 +261,7 @@ impl Network {
     pub async fn statuses(&self) -> Vec<(Address, Result<StatusView, ChainError>)> {
         self.ask_each(|client| async move {
             self.dialer
-                .same_chain(client.status().await.map_err(failed)?)
+                .ensure_same_chain(client.status().await.map_err(failed)?)
         })
         .await
     }

@@ -8,7 +8,7 @@ use wmall_chain_base::StatusView;
 use wmall_proto::Address;
 
 /// Maximum number of connections that are kept for each validator.
-const MAX_KEPT: usize = 4;
+const MAX_PER_VALIDATOR: usize = 4;
 const MAX_IDLE: Duration = Duration::from_secs(120);
 
 /// A connection to a validator. It has one user at a time, and returns to its pool when it is dropped.
@@ -16,37 +16,37 @@ pub type Connection = Arc<WsClient>;
 
 /// A connection, with the last status that arrived on it.
 #[derive(Clone)]
-pub(crate) struct Pooled {
+pub(crate) struct PooledConnection {
     pub(crate) validator: Address,
     pub(crate) connection: Connection,
     pub(crate) status: StatusView,
-    pub(crate) checked: Instant,
+    pub(crate) checked_at: Instant,
 }
 
 #[derive(Default)]
-pub(crate) struct Pool(Mutex<Vec<Pooled>>);
+pub(crate) struct Pool(Mutex<Vec<PooledConnection>>);
 
 impl Pool {
-    fn lock(&self) -> MutexGuard<'_, Vec<Pooled>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<PooledConnection>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the most recently checked connection to `validator` that is not in use.
-    pub(crate) fn unused(&self, validator: &Address) -> Option<Pooled> {
+    pub(crate) fn find_idle(&self, validator: &Address) -> Option<PooledConnection> {
         let mut all = self.lock();
-        all.retain(|one| one.connection.is_connected() && one.checked.elapsed() < MAX_IDLE);
+        all.retain(|one| one.connection.is_connected() && one.checked_at.elapsed() < MAX_IDLE);
         all.iter()
             .rfind(|one| one.validator == *validator && Arc::strong_count(&one.connection) == 1)
             .cloned()
     }
 
-    pub(crate) fn add(&self, new: Pooled) {
+    pub(crate) fn add(&self, new: PooledConnection) {
         let mut all = self.lock();
         if all
             .iter()
             .filter(|one| one.validator == new.validator)
             .count()
-            < MAX_KEPT
+            < MAX_PER_VALIDATOR
         {
             all.push(new);
         }

@@ -3,18 +3,18 @@
 use wmall_chain_base::{Hex, SeatView, StatusView};
 use wmall_rbft::{PublicKey, Quorum};
 
-use crate::health::{Answers, Voters, heard, is_stranded, voters};
+use crate::health::{StatusReports, Voters, is_stranded, received_statuses, voters};
 
 /// Explains why stopping the named validators would halt the chain. Returns `None` if a quorum would remain,
 /// or if no validator responds.
-pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
+pub fn harm_of_stop(answers: &StatusReports, names: &[&str]) -> Option<String> {
     let Voters {
         count,
         size,
         quorum,
     } = voters(answers)?;
     let seated = || {
-        heard(answers).filter(|status| {
+        received_statuses(answers).filter(|status| {
             status.seat.is_some() && !status.abstains() && !is_stranded(answers, status)
         })
     };
@@ -41,15 +41,16 @@ pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
 ///
 /// A key counts as running if its node responds, or if a validator is connected to it.
 pub fn harm_of_membership(
-    answers: &Answers,
+    answers: &StatusReports,
     seats: &[SeatView],
     keys: &[PublicKey],
 ) -> Option<String> {
-    let is_running = |key: &Hex| match heard(answers).find(|status| status.key == *key) {
+    let is_running = |key: &Hex| match received_statuses(answers).find(|status| status.key == *key)
+    {
         Some(status) => !matches!(&*status.state, "diverged" | "forked") && status.rejoin.is_none(),
         None => {
             seats.iter().any(|seat| seat.key == *key && seat.connected)
-                || heard(answers).any(|status| status.followers.contains(key))
+                || received_statuses(answers).any(|status| status.followers.contains(key))
         }
     };
 
@@ -77,14 +78,14 @@ pub fn harm_of_membership(
 /// `None` if no such risk is found.
 ///
 /// `map_version` is the version of the store's current cluster map.
-pub fn harm_of_deletion(answers: &Answers, map_version: u64) -> Option<String> {
-    if !answers.is_empty() && heard(answers).next().is_none() {
+pub fn harm_of_deletion(answers: &StatusReports, map_version: u64) -> Option<String> {
+    if !answers.is_empty() && received_statuses(answers).next().is_none() {
         return Some(
             "no validator responds, so the chain's archive has not been checked for gaps".into(),
         );
     }
 
-    heard(answers).find_map(|status| {
+    received_statuses(answers).find_map(|status| {
         let name = &status.name;
         let archive = status.archive.as_ref()?;
         match &archive.gap {

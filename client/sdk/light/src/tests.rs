@@ -7,9 +7,9 @@ use wmall_proto::Address;
 use wmall_proto::network::{CHAIN_NETWORK, Path};
 
 use super::*;
-use crate::health::Answers;
+use crate::health::StatusReports;
 
-fn answer(n: u16, state: &str, connected: u64) -> (Address, Result<StatusView, ChainError>) {
+fn status_report(n: u16, state: &str, connected: u64) -> (Address, Result<StatusView, ChainError>) {
     let status = serde_json::json!({
         "name": format!("validator-{n}"), "chain": "00".repeat(32), "key": "00".repeat(32), "seat": n, "height": 9, "final_height": 9,
         "persisted_height": 9, "view": 0, "epoch": 0, "validators": 4, "connected": connected, "state": state,
@@ -29,12 +29,13 @@ fn silent(n: u16) -> (Address, Result<StatusView, ChainError>) {
 }
 
 #[test]
-fn findings_follow_from_what_validators_say() {
-    let codes =
-        |answers: &Answers| -> Vec<&str> { chain_health(answers).iter().map(|f| f.code).collect() };
+fn findings_reflect_validator_statuses() {
+    let codes = |answers: &StatusReports| -> Vec<&str> {
+        chain_health(answers).iter().map(|f| f.code).collect()
+    };
     let all = |connected| {
         (1..=4)
-            .map(|n| answer(n, "active", connected))
+            .map(|n| status_report(n, "active", connected))
             .collect::<Vec<_>>()
     };
 
@@ -51,8 +52,8 @@ fn findings_follow_from_what_validators_say() {
     assert_eq!(codes(&[silent(1), silent(2)]), ["CHAIN_UNREACHABLE"]);
 
     let mut odd = all(4);
-    odd[0] = answer(1, "diverged", 4);
-    odd[1] = answer(2, "waiting", 4);
+    odd[0] = status_report(1, "diverged", 4);
+    odd[1] = status_report(2, "waiting", 4);
     assert_eq!(
         codes(&odd),
         ["CHAIN_AT_RISK", "CHAIN_WAITS", "VALIDATOR_DIVERGED"]
@@ -60,7 +61,7 @@ fn findings_follow_from_what_validators_say() {
     assert_eq!(codes(&[]), [""; 0], "no chain");
 
     let changed = |connected, change: fn(&mut StatusView)| {
-        let mut one = answer(1, "active", connected);
+        let mut one = status_report(1, "active", connected);
         change(one.1.as_mut().unwrap());
         codes(&[one]).concat()
     };
@@ -88,10 +89,10 @@ fn findings_follow_from_what_validators_say() {
 }
 
 #[test]
-fn a_validator_may_stop_if_a_quorum_votes_without_it() {
+fn validator_may_stop_if_quorum_remains() {
     let harm = |fourth, names: &[&str]| {
         let all: Vec<_> = (1..=4)
-            .map(|n| answer(n, if n == 4 { fourth } else { "active" }, 4))
+            .map(|n| status_report(n, if n == 4 { fourth } else { "active" }, 4))
             .collect();
         harm_of_stop(&all, names)
     };
@@ -106,7 +107,7 @@ fn a_validator_may_stop_if_a_quorum_votes_without_it() {
 }
 
 #[test]
-fn the_documentation_has_this_table() {
+fn health_doc_lists_every_check() {
     let row = |promise: &ChainPromise| {
         let severity = format!("{:?}", promise.severity).to_lowercase();
         format!(
@@ -116,15 +117,15 @@ fn the_documentation_has_this_table() {
     };
     let table: String = CHAIN_CHECKS.iter().map(row).collect();
 
-    let told = include_str!("../../../../docs/health.md");
+    let documentation = include_str!("../../../../docs/health.md");
     assert!(
-        told.contains(&table),
+        documentation.contains(&table),
         "docs/health.md is to have this table:\n\n{table}"
     );
 }
 
 #[test]
-fn the_runbook_has_a_section_for_each_finding() {
+fn runbook_covers_every_finding() {
     let runbook = include_str!("../../../../docs/runbook.md");
     let findings = runbook
         .split("\n## ")
@@ -138,9 +139,11 @@ fn the_runbook_has_a_section_for_each_finding() {
     assert_eq!(sections, finding_codes());
 }
 
-fn four(change: impl Fn(u16, &mut StatusView)) -> Vec<(Address, Result<StatusView, ChainError>)> {
+fn four_validators(
+    change: impl Fn(u16, &mut StatusView),
+) -> Vec<(Address, Result<StatusView, ChainError>)> {
     let changed = |n| {
-        let mut one = answer(n, "active", 4);
+        let mut one = status_report(n, "active", 4);
         let status = one.1.as_mut().unwrap();
         status.key = Hex([n as u8; 32]);
         change(n, status);
@@ -164,7 +167,7 @@ fn archive(
 #[test]
 fn each_condition_of_a_validator_has_a_finding() {
     let found = |change: fn(&mut StatusView)| {
-        let findings = chain_health(&four(|n, status| {
+        let findings = chain_health(&four_validators(|n, status| {
             if n == 1 {
                 change(status)
             }
@@ -259,15 +262,16 @@ fn each_condition_of_a_validator_has_a_finding() {
         "a lagging validator halts nothing"
     );
 
-    let lost = four(|n, status| status.rejoin = (n > 2).then_some(RejoinView { wait_ms: 0 }));
+    let lost =
+        four_validators(|n, status| status.rejoin = (n > 2).then_some(RejoinView { wait_ms: 0 }));
     assert!(
         halt_of(&lost)
             .unwrap()
             .ends_with("vote log lost: validator-3, validator-4")
     );
-    assert_eq!(halt_of(&four(|_, _| {})), None);
+    assert_eq!(halt_of(&four_validators(|_, _| {})), None);
 
-    let rejected = four(|_, status| {
+    let rejected = four_validators(|_, status| {
         status.seat = None;
         status.connected = 0;
     });
@@ -286,7 +290,10 @@ fn foreign_genesis_blames_no_validator() {
             )),
         )
     };
-    let answers: Vec<_> = four(|_, _| {}).into_iter().map(foreign).collect();
+    let answers: Vec<_> = four_validators(|_, _| {})
+        .into_iter()
+        .map(foreign)
+        .collect();
 
     assert_eq!(
         chain_health(&answers)
@@ -298,7 +305,7 @@ fn foreign_genesis_blames_no_validator() {
 }
 
 #[test]
-fn deletion_waits_for_a_scan_without_gaps_after_the_restore() {
+fn deletion_needs_clean_scan_after_restore() {
     let harm = |first, others: Option<ArchiveView>| {
         let pick = |n| {
             if n == 1 {
@@ -307,7 +314,11 @@ fn deletion_waits_for_a_scan_without_gaps_after_the_restore() {
                 others.clone()
             }
         };
-        harm_of_deletion(&four(|n, status| status.archive = pick(n)), 70_000).is_some()
+        harm_of_deletion(
+            &four_validators(|n, status| status.archive = pick(n)),
+            70_000,
+        )
+        .is_some()
     };
     let before = archive(None, None, Some(9));
     let after = archive(None, None, Some(69_990));
@@ -336,7 +347,7 @@ fn membership_needs_a_quorum_of_running_validators() {
     };
     let seats: Vec<SeatView> = (1..=4).map(seat).collect();
     let harm = |keys: [u8; 4], change: fn(u16, &mut StatusView)| {
-        let mut answers = four(change);
+        let mut answers = four_validators(change);
         answers[3] = silent(4);
         harm_of_membership(&answers, &seats, &keys.map(|n| [n; 32])).is_some()
     };
@@ -357,22 +368,26 @@ fn membership_needs_a_quorum_of_running_validators() {
 
 /// Returns four validators' links. `round_trip_us` returns `None` for a broken link.
 fn links(age_ms: u64, round_trip_us: impl Fn(u8, u8) -> Option<u64>) -> ChainLinks {
-    ChainLinks::new((1..).zip(four(|_, _| {})).map(|(from, (_, status))| {
-        let link = |to: u8| LinkView {
-            key: Hex([to; 32]),
-            age_ms,
-            path: round_trip_us(to.min(from), to.max(from)).map(|round_trip_us| Path {
-                round_trip_us,
-                recent_round_trip_us: 0,
-                loss_ppm: 0,
-                mtu: 1500,
+    ChainLinks::new(
+        (1..)
+            .zip(four_validators(|_, _| {}))
+            .map(|(from, (_, status))| {
+                let link = |to: u8| LinkView {
+                    key: Hex([to; 32]),
+                    age_ms,
+                    path: round_trip_us(to.min(from), to.max(from)).map(|round_trip_us| Path {
+                        round_trip_us,
+                        recent_round_trip_us: 0,
+                        loss_ppm: 0,
+                        mtu: 1500,
+                    }),
+                };
+                (
+                    status.unwrap(),
+                    (1..=4).filter(|to| *to != from).map(link).collect(),
+                )
             }),
-        };
-        (
-            status.unwrap(),
-            (1..=4).filter(|to| *to != from).map(link).collect(),
-        )
-    }))
+    )
 }
 
 #[test]
@@ -394,7 +409,7 @@ fn only_the_ends_of_a_broken_link_may_stop() {
 }
 
 #[test]
-fn a_site_with_two_of_four_validators_is_critical() {
+fn site_with_two_of_four_validators_is_critical() {
     let network = links(0, |a, b| Some(if (a, b) == (3, 4) { 100 } else { 60_000 })).status();
     let findings = network.findings(&CHAIN_NETWORK);
     assert_eq!(
@@ -404,10 +419,10 @@ fn a_site_with_two_of_four_validators_is_critical() {
 }
 
 #[test]
-fn a_cut_off_or_lagging_validator_does_not_count_as_voting() {
-    let cut_off = four(|n, status| status.connected = [2, 3, 4, 3][usize::from(n) - 1]);
-    let isolated = four(|n, status| status.connected = if n == 1 { 1 } else { 3 });
-    let lagging = four(|n, status| {
+fn stranded_validator_does_not_count_as_voting() {
+    let cut_off = four_validators(|n, status| status.connected = [2, 3, 4, 3][usize::from(n) - 1]);
+    let isolated = four_validators(|n, status| status.connected = if n == 1 { 1 } else { 3 });
+    let lagging = four_validators(|n, status| {
         if n != 1 {
             status.height = 100;
             status.final_height = 100;
@@ -430,8 +445,8 @@ fn a_cut_off_or_lagging_validator_does_not_count_as_voting() {
 }
 
 #[test]
-fn killed_validator_counts_before_its_connections_end() {
-    let mut answers = four(|_, _| {});
+fn killed_validator_counts_as_lost_at_once() {
+    let mut answers = four_validators(|_, _| {});
     assert_eq!(harm_of_stop(&answers[1..], &["validator-2"]), None);
 
     answers[0].1 = Err(ChainError::Unreachable("killed".into()));

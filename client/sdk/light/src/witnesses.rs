@@ -33,7 +33,7 @@ impl Witnesses<'_> {
     fn tally(&self) -> (usize, usize) {
         let epochs = self.network.epochs();
         let size = epochs
-            .size()
+            .validator_count()
             .unwrap_or(self.network.genesis.validators.len());
         let count = self
             .reports

@@ -155,13 +155,13 @@ impl Client {
             .values()
             .map(|node| Target::data(&node.name, &node.address));
 
-        let mut asked = JoinSet::new();
+        let mut calls = JoinSet::new();
         for target in members
             .chain(nodes)
             .filter(|target| is_wanted(target.node.as_str()))
         {
             let endpoint = self.inner.endpoint.clone();
-            asked.spawn(async move {
+            calls.spawn(async move {
                 let answer = endpoint
                     .call(&target, &MetadataRequest::Report.into(), REPORT_TIMEOUT)
                     .await;
@@ -174,7 +174,7 @@ impl Client {
             });
         }
 
-        let mut reports = asked.join_all().await;
+        let mut reports = calls.join_all().await;
         reports.sort_by(|one, other| one.0.cmp(&other.0));
         reports
     }
@@ -279,8 +279,8 @@ impl Client {
                 .list(bucket.clone(), String::new(), after, 1000)
                 .await?;
             for entry in &page {
-                let most = entry.record.size.div_ceil(u64::from(MIN_CHUNK_SIZE));
-                let grades = self.file_grades(entry.record.file, most).await?;
+                let max_chunks = entry.record.size.div_ceil(u64::from(MIN_CHUNK_SIZE));
+                let grades = self.file_grades(entry.record.file, max_chunks).await?;
                 counts.add(grades.now.worst(), 1);
             }
 
@@ -399,12 +399,12 @@ impl Client {
         address: Address,
     ) -> Result<(), ClientError> {
         const RETRIES: usize = 5;
-        const ELECTION: Duration = Duration::from_secs(5);
+        const ELECTION_WAIT: Duration = Duration::from_secs(5);
 
         let command = MemberCommand::Add { id, name, address };
         for _ in 0..RETRIES {
             let started = std::time::Instant::now();
-            match self.member(command.clone()).await {
+            match self.change_membership(command.clone()).await {
                 // Progress can keep a call alive past its timeout. Such a call has no time left to
                 // try a new leader, so retry here.
                 Err(why)
@@ -412,13 +412,13 @@ impl Client {
                         && why.code().is_transient()
                         && why.code() != ErrorCode::Timeout =>
                 {
-                    tokio::time::sleep(ELECTION).await
+                    tokio::time::sleep(ELECTION_WAIT).await
                 }
                 result => return result,
             }
         }
 
-        self.member(command).await
+        self.change_membership(command).await
     }
 
     /// Changes the address at which the cluster reaches a metadata node.
@@ -427,7 +427,8 @@ impl Client {
     ///
     /// `NotFound` for an unknown member, `AlreadyExists` if another member has the address.
     pub async fn set_member_address(&self, member: MetadataAddress) -> Result<(), ClientError> {
-        self.member(MemberCommand::SetAddress(member)).await
+        self.change_membership(MemberCommand::SetAddress(member))
+            .await
     }
 
     /// Removes a metadata node from the cluster. Its id must never be reused.
@@ -436,10 +437,10 @@ impl Client {
     ///
     /// `NotFound` for an unknown id, `OutOfBounds` for the last member.
     pub async fn remove_member(&self, id: u64) -> Result<(), ClientError> {
-        self.member(MemberCommand::Remove { id }).await
+        self.change_membership(MemberCommand::Remove { id }).await
     }
 
-    async fn member(&self, command: MemberCommand) -> Result<(), ClientError> {
+    async fn change_membership(&self, command: MemberCommand) -> Result<(), ClientError> {
         self.inner
             .members
             .open(&MetadataRequest::Member(command).into(), MEMBER_TIMEOUT)
@@ -564,10 +565,10 @@ async fn receive_snapshot<W: AsyncWrite + Unpin>(
         out.flush().await.map_err(failed)?;
         Ok::<_, ClientError>(())
     };
-    let late = |_| RpcError::new(ErrorCode::Timeout, "timed out while receiving the snapshot");
+    let timed_out = |_| RpcError::new(ErrorCode::Timeout, "timed out while receiving the snapshot");
     progress::timeout(SNAPSHOT_TIMEOUT, receiving)
         .await
-        .map_err(late)??;
+        .map_err(timed_out)??;
 
     if written == length {
         return Ok(written);

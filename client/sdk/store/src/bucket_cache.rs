@@ -8,7 +8,7 @@ use wmall_proto::attributes::Attributes;
 use wmall_proto::file::ListEntry;
 use wmall_proto::{BucketName, ErrorCode, PoolId, RpcError};
 
-use crate::seal::{SealKeys, Subject, content_size};
+use crate::seal::{BindingSubject, SealKeys, content_size};
 
 const MAX_BUCKETS: usize = 4096;
 /// Maximum age of a cache entry. This bounds how long a client keeps using a key after its
@@ -19,19 +19,19 @@ const REFRESH_AGE: Duration = Duration::from_secs(1);
 
 /// Where and how a bucket stores its objects.
 #[derive(Clone)]
-pub(crate) struct Place {
+pub(crate) struct BucketStorage {
     pub(crate) pool: PoolId,
     /// For a sealed bucket: its keys, or why this client cannot use them.
     pub(crate) sealed: Option<Result<SealKeys, RpcError>>,
 }
 
-impl Place {
+impl BucketStorage {
     pub(crate) fn keys(&self) -> Result<Option<SealKeys>, RpcError> {
         self.sealed.clone().transpose()
     }
 
     /// Converts a stored size to the plaintext size if the bucket is sealed.
-    pub(crate) fn correct(&self, size: &mut u64) {
+    pub(crate) fn correct_size(&self, size: &mut u64) {
         if self.sealed.is_some() {
             *size = content_size(*size).unwrap_or(*size);
         }
@@ -39,7 +39,7 @@ impl Place {
 
     pub(crate) fn correct_entry(&self, entry: &mut ListEntry) {
         if let ListEntry::Object(object) = entry {
-            self.correct(&mut object.record.size);
+            self.correct_size(&mut object.record.size);
         }
     }
 
@@ -55,7 +55,7 @@ impl Place {
     pub(crate) fn open(
         &self,
         attributes: Attributes,
-        subject: Option<Subject<'_>>,
+        subject: Option<BindingSubject<'_>>,
     ) -> Result<Attributes, RpcError> {
         let Some(keys) = self.keys()? else {
             return Ok(attributes);
@@ -90,42 +90,42 @@ impl Place {
     }
 }
 
-struct Entry {
-    place: Place,
+struct CacheEntry {
+    storage: BucketStorage,
     /// When the lookup began.
     since: Instant,
     is_refreshing: bool,
 }
 
 #[derive(Default)]
-pub(crate) struct BucketCache(Mutex<HashMap<BucketName, Entry>>);
+pub(crate) struct BucketCache(Mutex<HashMap<BucketName, CacheEntry>>);
 
 impl BucketCache {
-    fn entries(&self) -> MutexGuard<'_, HashMap<BucketName, Entry>> {
+    fn entries(&self) -> MutexGuard<'_, HashMap<BucketName, CacheEntry>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns a current entry, and whether the caller should refresh it.
-    pub(crate) fn get(&self, name: &BucketName) -> Option<(Place, bool)> {
+    pub(crate) fn get(&self, name: &BucketName) -> Option<(BucketStorage, bool)> {
         let mut entries = self.entries();
         let entry = entries
             .get_mut(name)
             .filter(|entry| entry.since.elapsed() < MAX_AGE)?;
-        let refreshes = entry.since.elapsed() >= REFRESH_AGE
+        let should_refresh = entry.since.elapsed() >= REFRESH_AGE
             && !std::mem::replace(&mut entry.is_refreshing, true);
-        Some((entry.place.clone(), refreshes))
+        Some((entry.storage.clone(), should_refresh))
     }
 
     /// Returns whether the bucket was sealed at its last lookup, however old.
     pub(crate) fn was_sealed(&self, name: &BucketName) -> bool {
         self.entries()
             .get(name)
-            .is_some_and(|entry| entry.place.sealed.is_some())
+            .is_some_and(|entry| entry.storage.sealed.is_some())
     }
 
     /// Caches the result of a lookup that began at `since`, unless a later lookup is already
     /// cached.
-    pub(crate) fn add(&self, name: &BucketName, place: Place, since: Instant) {
+    pub(crate) fn add(&self, name: &BucketName, place: BucketStorage, since: Instant) {
         let mut entries = self.entries();
         if entries.len() >= MAX_BUCKETS {
             entries.clear();
@@ -134,8 +134,8 @@ impl BucketCache {
         if entries.get(name).is_none_or(|known| known.since <= since) {
             entries.insert(
                 name.clone(),
-                Entry {
-                    place,
+                CacheEntry {
+                    storage: place,
                     since,
                     is_refreshing: false,
                 },

@@ -14,12 +14,12 @@ use wmall_tasks::SpawnBoxed;
 
 use crate::error::ClientError;
 use crate::get::Source;
-use crate::grants::Origin;
+use crate::grants::ChunkOrigin;
 use crate::store::{Client, ClientInner, unexpected};
 use crate::verify::all_chunks;
 
 /// Number of chunks checked concurrently.
-const PARALLEL: usize = 8;
+const CONCURRENT_CHUNKS: usize = 8;
 
 /// Where a file has lost chunks. Internal and unstable.
 #[doc(hidden)]
@@ -55,7 +55,7 @@ impl Client {
         let mut damaged = BTreeSet::new();
         let mut is_readable = true;
         for (chunk, length) in suspects {
-            let lost_in = self.pools_without(&pools, chunk, length).await?;
+            let lost_in = self.pools_that_lost(&pools, chunk, length).await?;
             is_readable &= lost_in.len() < pools.len();
             damaged.extend(lost_in);
             if !is_readable {
@@ -72,10 +72,10 @@ impl Client {
     }
 
     /// Returns the pools among `pools` that have lost `chunk`.
-    async fn pools_without(
+    async fn pools_that_lost(
         &self,
         pools: &[PoolId],
-        chunk: (ChunkId, Origin),
+        chunk: (ChunkId, ChunkOrigin),
         length: u32,
     ) -> Result<Vec<PoolId>, ClientError> {
         let QueryReply::Chunk(mut views) = self.inner.read(Query::Chunk(chunk.0)).await? else {
@@ -117,14 +117,14 @@ impl Client {
         let mut waiting = all_chunks(&manifest).enumerate();
         let mut running = JoinSet::new();
         loop {
-            while running.len() < PARALLEL
+            while running.len() < CONCURRENT_CHUNKS
                 && let Some((number, (chunk, length))) = waiting.next()
             {
                 let store = self.inner.clone();
-                let read = sampled.contains(&number);
+                let is_sampled = sampled.contains(&number);
                 running.spawn_boxed(async move {
                     store.check_chunk(pool, chunk, length, ack).await?;
-                    if read {
+                    if is_sampled {
                         store.fetch_chunk(pool, chunk, length).await?;
                     }
                     Ok::<(), RpcError>(())
@@ -143,25 +143,25 @@ impl ClientInner {
     async fn check_chunk(
         self: &Arc<Self>,
         pool: PoolId,
-        chunk: (ChunkId, Origin),
+        chunk: (ChunkId, ChunkOrigin),
         length: u32,
         ack: Ack,
     ) -> Result<(), RpcError> {
-        match self.promises(pool, chunk, length, ack).await {
+        match self.collect_attestations(pool, chunk, length, ack).await {
             // The chunk may have moved since the map was read.
             Err(_) => {
                 self.refresh_from_leader().await?;
-                self.promises(pool, chunk, length, ack).await
+                self.collect_attestations(pool, chunk, length, ack).await
             }
             Ok(()) => Ok(()),
         }
     }
 
     /// Requests attestations from the disks that should hold a chunk, until enough have signed.
-    async fn promises(
+    async fn collect_attestations(
         &self,
         pool: PoolId,
-        (chunk, origin): (ChunkId, Origin),
+        (chunk, origin): (ChunkId, ChunkOrigin),
         length: u32,
         ack: Ack,
     ) -> Result<(), RpcError> {
@@ -181,20 +181,24 @@ impl ClientInner {
 
         let mut signed = Vec::<DiskId>::new();
         let mut slots = Vec::<u8>::new();
-        let mut last = None;
+        let mut last_error = None;
         let mut counted = Promised::count(&topology, row, (scheme, ack), signed.iter().copied());
-        for place in self.map.places(&topology, row, usize::from(chunk.0[31])) {
+        for place in self
+            .map
+            .read_targets(&topology, row, usize::from(chunk.0[31]))
+        {
             // A slot that is moving between two disks counts once.
             if slots.contains(&place.slot) {
                 continue;
             }
 
             match self
-                .attested(
+                .verify_attestation(
                     &topology,
                     &place,
                     pool,
-                    (chunk, origin),
+                    chunk,
+                    origin,
                     scheme.piece_length(length),
                 )
                 .await
@@ -203,7 +207,7 @@ impl ClientInner {
                     signed.push(place.disk);
                     slots.push(place.slot);
                 }
-                Err(error) => last = Some(error),
+                Err(error) => last_error = Some(error),
             }
 
             counted = Promised::count(&topology, row, (scheme, ack), signed.iter().copied());
@@ -212,7 +216,7 @@ impl ClientInner {
             }
         }
 
-        let why = last.map_or(String::new(), |error| format!("; last error: {error}"));
+        let why = last_error.map_or(String::new(), |error| format!("; last error: {error}"));
         let Promised {
             disks,
             disks_needed,

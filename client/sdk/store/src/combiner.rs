@@ -17,11 +17,11 @@ const MAX_SINGLES: usize = 3;
 const MAX_WAIT: Duration = Duration::from_millis(30);
 
 /// Sends a batch and replies to its callers. A caller that gets no reply makes a single call instead.
-pub(crate) type Sender<I, O> =
+pub(crate) type BatchSender<I, O> =
     Box<dyn FnOnce(Vec<(I, Caller<O>)>) -> BoxFuture<'static, ()> + Send>;
 
 /// What a caller has to do after [`Combiner::join`].
-pub(crate) enum Joined<O> {
+pub(crate) enum JoinOutcome<O> {
     /// Nothing: the batch produced this result.
     Done(O),
     /// Make a single call, and keep this value until the call has finished.
@@ -31,11 +31,11 @@ pub(crate) enum Joined<O> {
 }
 
 /// A call that waits for its result from a batch.
-pub(crate) struct Caller<O>(oneshot::Sender<Joined<O>>);
+pub(crate) struct Caller<O>(oneshot::Sender<JoinOutcome<O>>);
 
 impl<O> Caller<O> {
     pub(crate) fn reply(self, result: O) {
-        let _ = self.0.send(Joined::Done(result));
+        let _ = self.0.send(JoinOutcome::Done(result));
     }
 }
 
@@ -44,15 +44,15 @@ pub(crate) struct Combiner<I, O> {
     /// Maximum number of items and bytes in a batch.
     limits: (usize, usize),
     runtime: Handle,
-    state: Mutex<State<I, O>>,
+    state: Mutex<CombinerState<I, O>>,
 }
 
-struct State<I, O> {
+struct CombinerState<I, O> {
     /// Number of calls in flight, singly or in batches.
     in_flight: usize,
     queue: Vec<(I, Caller<O>)>,
     /// Set while the queue is not empty.
-    sender: Option<Sender<I, O>>,
+    sender: Option<BatchSender<I, O>>,
     bytes: usize,
     /// Number of times that the queue was flushed. Identifies the queue that a timer was set for.
     flushes: u64,
@@ -60,7 +60,7 @@ struct State<I, O> {
     expected: (usize, Instant),
 }
 
-impl<I, O> State<I, O> {
+impl<I, O> CombinerState<I, O> {
     fn expected(&self) -> usize {
         if Instant::now() < self.expected.1 {
             self.expected.0
@@ -88,7 +88,7 @@ impl<I: Send + 'static, O: Send + 'static> Drop for InFlight<I, O> {
 impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
     /// Must be called within a Tokio runtime.
     pub(crate) fn new(limits: (usize, usize)) -> Arc<Self> {
-        let state = State {
+        let state = CombinerState {
             in_flight: 0,
             queue: Vec::new(),
             sender: None,
@@ -103,7 +103,7 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         })
     }
 
-    fn state(&self) -> MutexGuard<'_, State<I, O>> {
+    fn state(&self) -> MutexGuard<'_, CombinerState<I, O>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -121,12 +121,12 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
 
     /// Queues a call of `bytes` bytes for a batch, or tells the caller to run it alone. The batch is sent by the
     /// `sender` of its first call.
-    pub(crate) fn join<S: FnOnce() -> Sender<I, O>>(
+    pub(crate) fn join<S: FnOnce() -> BatchSender<I, O>>(
         self: &Arc<Self>,
         item: I,
         bytes: usize,
         sender: S,
-    ) -> impl Future<Output = Joined<O>> + use<I, O, S> {
+    ) -> impl Future<Output = JoinOutcome<O>> + use<I, O, S> {
         let (caller, result) = oneshot::channel();
         let mut state = self.state();
         while !state.queue.is_empty() && state.bytes + bytes > self.limits.1 {
@@ -144,27 +144,31 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
             self.schedule(state);
         }
 
-        async { result.await.unwrap_or(Joined::Single { _in_flight: None }) }
+        async {
+            result
+                .await
+                .unwrap_or(JoinOutcome::Single { _in_flight: None })
+        }
     }
 
     fn mark_in_flight(
         self: &Arc<Self>,
-        mut state: MutexGuard<'_, State<I, O>>,
+        mut state: MutexGuard<'_, CombinerState<I, O>>,
         calls: usize,
     ) -> InFlight<I, O> {
         state.in_flight += calls;
         InFlight(self.clone(), calls)
     }
 
-    fn run_alone(self: &Arc<Self>, state: MutexGuard<'_, State<I, O>>, caller: Caller<O>) {
-        let _ = caller.0.send(Joined::Single {
+    fn run_alone(self: &Arc<Self>, state: MutexGuard<'_, CombinerState<I, O>>, caller: Caller<O>) {
+        let _ = caller.0.send(JoinOutcome::Single {
             _in_flight: Some(Box::new(self.mark_in_flight(state, 1))),
         });
     }
 
     /// Flushes the queue if it is full, or if no calls are in flight or expected. Otherwise the first queued call
     /// starts a timer.
-    fn schedule(self: &Arc<Self>, state: MutexGuard<'_, State<I, O>>) {
+    fn schedule(self: &Arc<Self>, state: MutexGuard<'_, CombinerState<I, O>>) {
         if state.queue.len() >= self.limits.0 || state.in_flight + state.expected.0 == 0 {
             self.flush(state);
         } else if state.queue.len() == 1 {
@@ -191,7 +195,7 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
     }
 
     /// Sends the queued calls, except those whose callers have given up.
-    fn flush(self: &Arc<Self>, mut state: MutexGuard<'_, State<I, O>>) {
+    fn flush(self: &Arc<Self>, mut state: MutexGuard<'_, CombinerState<I, O>>) {
         let Some(send) = state.sender.take() else {
             return;
         };
@@ -234,9 +238,9 @@ mod tests {
             }
         }
 
-        fn call(&self, n: u32, bytes: usize) -> BoxFuture<'static, Joined<u32>> {
+        fn call(&self, n: u32, bytes: usize) -> BoxFuture<'static, JoinOutcome<u32>> {
             let batches = self.batches.clone();
-            let sender: Sender<u32, u32> = Box::new(move |calls| {
+            let sender: BatchSender<u32, u32> = Box::new(move |calls| {
                 batches
                     .lock()
                     .unwrap()
@@ -251,7 +255,7 @@ mod tests {
         }
 
         /// Starts as many single calls as may be in flight.
-        fn occupy(&self) -> Vec<Joined<u32>> {
+        fn occupy(&self) -> Vec<JoinOutcome<u32>> {
             (0..MAX_SINGLES)
                 .map(|_| self.call(0, 1).now_or_never().expect("no wait"))
                 .collect()
@@ -259,27 +263,27 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_that_is_alone_never_waits() {
+    async fn lone_call_never_waits() {
         let doubler = Doubler::new();
         for _ in 0..10 {
             assert!(matches!(
                 doubler.call(1, 1).now_or_never(),
-                Some(Joined::Single { .. })
+                Some(JoinOutcome::Single { .. })
             ));
         }
         assert!(doubler.batches.lock().unwrap().is_empty());
     }
 
     #[tokio::test]
-    async fn calls_behind_stuck_ones_get_their_own_results_within_the_limits() {
+    async fn queued_calls_get_own_results_in_bounded_batches() {
         for (bytes, largest) in [(1, 8), (30, 3)] {
             let doubler = Doubler::new();
             let _stuck = doubler.occupy();
 
             for (n, result) in (0..).zip(join_all((0..30).map(|n| doubler.call(n, bytes))).await) {
                 match result {
-                    Joined::Done(double) => assert_eq!(double, 2 * n),
-                    Joined::Single { .. } => assert_eq!(n, 13),
+                    JoinOutcome::Done(double) => assert_eq!(double, 2 * n),
+                    JoinOutcome::Single { .. } => assert_eq!(n, 13),
                 }
             }
 
@@ -291,7 +295,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn expected_calls_share_a_batch_and_missing_ones_do_not_block_it() {
+    async fn batch_waits_for_expected_calls_until_deadline() {
         for arriving in [6, 2] {
             let doubler = Doubler::new();
             doubler.combiner.state().expected = (6, Instant::now() + Duration::from_secs(1));
@@ -304,13 +308,13 @@ mod tests {
 
             assert!(matches!(
                 doubler.call(1, 1).now_or_never(),
-                Some(Joined::Single { .. })
+                Some(JoinOutcome::Single { .. })
             ));
         }
     }
 
     #[tokio::test]
-    async fn a_cancelled_call_is_not_sent() {
+    async fn cancelled_call_is_not_sent() {
         let doubler = Doubler::new();
         let singles = doubler.occupy();
         let mut calls: Vec<_> = (1..=3).map(|n| doubler.call(n, 1)).collect();

@@ -14,19 +14,22 @@ use crate::put::PutOptions;
 use crate::seal::hpke;
 use crate::store::Client;
 
-const MAX_ADDRESS: usize = 1024;
+const MAX_ADDRESS_BYTES: usize = 1024;
 
 fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> ClientError {
     RpcError::new(code, reason.into()).hint(hint).into()
 }
 
-/// Returns the HPKE `info` parameter, which binds a ciphertext to its buyer.
-fn info(buyer: &AccountId) -> Vec<u8> {
+/// Returns the HPKE `hpke_info` parameter, which binds a ciphertext to its buyer.
+fn hpke_info(buyer: &AccountId) -> Vec<u8> {
     [&b"wmall 2026 address v1"[..], &buyer.0].concat()
 }
 
 /// Returns the bucket and object name under which a buyer's address is stored.
-fn object(buyer: &AccountId, file: &dyn Citation) -> Result<(BucketName, ObjectName), ClientError> {
+fn address_object(
+    buyer: &AccountId,
+    file: &dyn Citation,
+) -> Result<(BucketName, ObjectName), ClientError> {
     let name = Hex(blake3::derive_key(
         "wmall 2026 address name v1",
         &[buyer.0, file.digest()].concat(),
@@ -66,8 +69,8 @@ impl AddressFile {
         buyer: AccountId,
         text: &str,
     ) -> Result<Self, ClientError> {
-        if !(1..=MAX_ADDRESS).contains(&text.trim().len()) {
-            let reason = format!("a delivery address has 1 to {MAX_ADDRESS} bytes");
+        if !(1..=MAX_ADDRESS_BYTES).contains(&text.trim().len()) {
+            let reason = format!("a delivery address has 1 to {MAX_ADDRESS_BYTES} bytes");
             return Err(error(
                 ErrorCode::OutOfBounds,
                 reason,
@@ -75,20 +78,21 @@ impl AddressFile {
             ));
         }
 
-        let bytes = hpke::seal(key, &info(&buyer), text.trim().as_bytes()).ok_or_else(|| {
-            error(
-                ErrorCode::BadRequest,
-                "the shop's address key is invalid",
-                "the merchant must run `wmall mall open --new-address-key`",
-            )
-        })?;
+        let bytes =
+            hpke::seal(key, &hpke_info(&buyer), text.trim().as_bytes()).ok_or_else(|| {
+                error(
+                    ErrorCode::BadRequest,
+                    "the shop's address key is invalid",
+                    "the merchant must run `wmall mall open --new-address-key`",
+                )
+            })?;
 
         let file = Self {
             buyer,
             bucket: bucket.into(),
             bytes,
         };
-        object(&buyer, &file).map(|_| file)
+        address_object(&buyer, &file).map(|_| file)
     }
 
     /// Accepts a ciphertext that a buyer has sealed elsewhere.
@@ -102,7 +106,9 @@ impl AddressFile {
         delivery: &impl Citation,
         bytes: Vec<u8>,
     ) -> Result<Self, ClientError> {
-        if bytes.len() > MAX_ADDRESS + hpke::OVERHEAD || blake3::hash(&bytes) != delivery.digest() {
+        if bytes.len() > MAX_ADDRESS_BYTES + hpke::OVERHEAD
+            || blake3::hash(&bytes) != delivery.digest()
+        {
             return Err(error(
                 ErrorCode::BadRequest,
                 "this is not the address that the order cites",
@@ -153,7 +159,7 @@ impl Citation for AddressFile {
 }
 
 fn open(bytes: &[u8], buyer: &AccountId, secret: &AddressSecret) -> Option<String> {
-    Some(String::from_utf8_lossy(&hpke::open(secret.bytes(), &info(buyer), bytes)?).into())
+    Some(String::from_utf8_lossy(&hpke::open(secret.bytes(), &hpke_info(buyer), bytes)?).into())
 }
 
 impl Client {
@@ -164,7 +170,7 @@ impl Client {
     /// As [`Client::put`].
     pub async fn put_address(&self, address: &AddressFile) -> Result<(), ClientError> {
         let options = PutOptions {
-            object: Some(object(&address.buyer, address)?),
+            object: Some(address_object(&address.buyer, address)?),
             ..PutOptions::default()
         };
         self.put(&mut address.bytes.as_slice(), &options)
@@ -215,11 +221,11 @@ impl Client {
             return Ok(None);
         };
 
-        let (bucket, name) = object(&buyer, delivery)?;
+        let (bucket, name) = address_object(&buyer, delivery)?;
         let bytes = match self
             .read(
                 &Source::Object(bucket, name),
-                (MAX_ADDRESS + hpke::OVERHEAD) as u64,
+                (MAX_ADDRESS_BYTES + hpke::OVERHEAD) as u64,
             )
             .await
         {
@@ -253,7 +259,7 @@ impl Client {
         buyer: &AccountId,
         delivery: &impl Citation,
     ) -> Result<bool, ClientError> {
-        let (bucket, name) = object(buyer, delivery)?;
+        let (bucket, name) = address_object(buyer, delivery)?;
         let purge = self.bucket(bucket.clone()).await?.rules.undelete_ms > 0;
         let remove = |purge| self.remove(bucket.clone(), name.clone(), Condition::None, purge);
 
@@ -275,7 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_opens_only_for_its_shop_and_its_buyer() {
+    fn address_opens_only_for_its_shop_and_buyer() {
         let [secret, other] = [1, 2].map(|seed| AddressSecret::of(&KeyFile::of_seed([seed; 32])));
         let [buyer, stranger] = [AccountId([3; 32]), AccountId([4; 32])];
         let seal = |text: &str| AddressFile::seal("inbox", secret.public(), buyer, text);
@@ -294,8 +300,8 @@ mod tests {
         assert!((0..bytes.len()).all(|length| open(&bytes[..length], &buyer, &secret).is_none()));
 
         assert_ne!(
-            object(&buyer, &delivery).unwrap(),
-            object(&stranger, &delivery).unwrap()
+            address_object(&buyer, &delivery).unwrap(),
+            address_object(&stranger, &delivery).unwrap()
         );
 
         assert!(

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn primaries_check_a_sample_and_everything_after_a_mismatch() {
+    fn primaries_check_sample_then_all_after_mismatch() {
         let checked =
             |direct: &DirectShards| Vec::from_iter((0..64).filter(|_| direct.admit(1).is_none()));
         let gateway = DirectShards::new(Role::Gateway);

@@ -20,8 +20,8 @@ use wmall_proto::rpc::{
 use wmall_proto::{BucketName, NodeName, ObjectName, PoolId, UploadId};
 
 use crate::error::ClientError;
-use crate::grants::{Origin, showing};
-use crate::seal::Subject;
+use crate::grants::{ChunkOrigin, attach_passes};
+use crate::seal::BindingSubject;
 use crate::store::{Client, unexpected};
 
 /// Timeout for reading one leaf. The caller then reads the whole chunk, with hedging.
@@ -164,7 +164,7 @@ impl Client {
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<ResolvedObject, ClientError> {
-        let (found, keys) = self.inner.find(bucket, name, false).await?;
+        let (found, keys) = self.inner.find_object(bucket, name, false).await?;
         let attributes = self.inner.acting_for.and(found.attributes);
         if self.inner.acting_for.is_some() {
             keys?;
@@ -195,10 +195,10 @@ impl Client {
         match self.inner.read(query).await? {
             QueryReply::Tagged(mut entries, more) => {
                 let etags = Vec::from_iter(entries.iter().filter_map(|(_, etag)| etag.as_deref()));
-                let place = self.inner.place_for(&bucket, &etags).await?;
+                let storage = self.inner.bucket_storage_for_etags(&bucket, &etags).await?;
                 for (entry, etag) in &mut entries {
-                    place.correct_entry(entry);
-                    *etag = etag.take().and_then(|etag| place.open_etag(etag));
+                    storage.correct_entry(entry);
+                    *etag = etag.take().and_then(|etag| storage.open_etag(etag));
                 }
                 Ok((entries, more))
             }
@@ -213,14 +213,14 @@ impl Client {
         name: ObjectName,
         attributes: Attributes,
     ) -> Result<UploadId, ClientError> {
-        self.inner.need_map_and_time().await?;
-        let attributes = self.inner.place(&bucket).await?.seal(attributes)?;
+        self.inner.ensure_map_and_time().await?;
+        let attributes = self.inner.bucket_storage(&bucket).await?.seal(attributes)?;
 
         // Lifecycle rules measure the upload's age from this time. A lagging cluster clock must not
         // make the upload expire early.
         let started_ms = self.inner.map.now_ms().max(wmall_base::clock::now_ms());
         let id = UploadId::new(started_ms, wmall_base::random::bytes());
-        self.name(NameCommand::BeginMultipart(bucket, name, id, attributes))
+        self.send_name_command(NameCommand::BeginMultipart(bucket, name, id, attributes))
             .await
             .map(|()| id)
     }
@@ -231,7 +231,7 @@ impl Client {
         bucket: BucketName,
         upload: Multipart,
     ) -> Result<(), ClientError> {
-        self.name(NameCommand::AbortMultipart(bucket, upload.name, upload.id))
+        self.send_name_command(NameCommand::AbortMultipart(bucket, upload.name, upload.id))
             .await
     }
 
@@ -280,20 +280,20 @@ impl Client {
                     .map(|part| &part.attributes)
                     .chain([&attributes]);
                 let etags = Vec::from_iter(all.map(|one| one.etag.as_str()));
-                let place = self.inner.place_for(&bucket, &etags).await?;
+                let storage = self.inner.bucket_storage_for_etags(&bucket, &etags).await?;
 
                 for part in &mut parts {
-                    let subject = Subject {
+                    let subject = BindingSubject {
                         bucket: &bucket,
                         name: &upload.name,
                         purpose: Purpose::Part(upload.id, part.number),
                         file: part.file,
                     };
-                    place.correct(&mut part.size);
+                    storage.correct_size(&mut part.size);
                     part.attributes =
-                        place.open(std::mem::take(&mut part.attributes), Some(subject))?;
+                        storage.open(std::mem::take(&mut part.attributes), Some(subject))?;
                 }
-                Ok((place.open(attributes, None)?, parts, more))
+                Ok((storage.open(attributes, None)?, parts, more))
             }
             _ => Err(unexpected().into()),
         }
@@ -328,7 +328,7 @@ impl Client {
         file: &Manifest,
         number: usize,
     ) -> Result<Vec<Bytes>, ClientError> {
-        let chunk = Origin::chunk(file, number);
+        let chunk = ChunkOrigin::chunk(file, number);
         let length = file.chunk_length(number);
         Ok(match length as usize <= MAX_PIECE_BYTES {
             true => self.inner.fetch_small(pool, chunk, length).await?,
@@ -346,7 +346,7 @@ impl Client {
         leaf: u32,
     ) -> Option<Bytes> {
         file.chunks().get(number)?;
-        let (chunk, origin) = Origin::chunk(file, number);
+        let (chunk, origin) = ChunkOrigin::chunk(file, number);
         let length = file.chunk_length(number);
 
         let map = &self.inner.map;
@@ -354,7 +354,7 @@ impl Client {
         let topology = map.topology();
         let scheme =
             Some(topology.pools.get(&pool)?.pool.scheme).filter(|scheme| !scheme.is_striped())?;
-        let slots = map.places(
+        let slots = map.read_targets(
             &topology,
             topology.row_of(pool, &chunk)?.1,
             scheme.first_slot(&chunk),
@@ -364,7 +364,7 @@ impl Client {
             .nearest_first(slots)
             .await
             .into_iter()
-            .find(|slot| !slot.silent)?;
+            .find(|slot| !slot.is_unresponsive)?;
 
         let read = DataRequest::ReadLeaf(ReadRequest {
             pool,
@@ -374,7 +374,7 @@ impl Client {
             offset,
             length,
         });
-        let read = showing(self.inner.pass(origin).await.ok()?, read);
+        let read = attach_passes(self.inner.pass(origin).await.ok()?, read);
         match self
             .inner
             .endpoint

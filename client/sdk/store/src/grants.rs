@@ -16,12 +16,12 @@ const GENERATION_TAGS: usize = 2048;
 
 /// A chunk's place in its file. The manifest blocks are numbered after the last chunk.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Origin {
+pub(crate) struct ChunkOrigin {
     pub(crate) file: FileId,
     pub(crate) number: u64,
 }
 
-impl Origin {
+impl ChunkOrigin {
     /// Returns a chunk of a file with its origin.
     pub(crate) fn chunk(manifest: &Manifest, number: usize) -> (ChunkId, Self) {
         (
@@ -34,17 +34,17 @@ impl Origin {
     }
 
     /// Returns the number of the first chunk in this chunk's grant.
-    pub(crate) fn first(self) -> u64 {
+    pub(crate) fn first_in_grant(self) -> u64 {
         self.number - self.number % GRANT_CHUNKS
     }
 
     pub(crate) fn pass_in(self, grant: &Grant) -> Option<Pass> {
-        grant.pass((self.number - self.first()) as usize)
+        grant.pass((self.number - self.first_in_grant()) as usize)
     }
 }
 
 #[derive(Default)]
-struct Cache {
+struct GrantCache {
     /// The grants by file and first chunk, newer generation first.
     generations: [HashMap<(FileId, u64), Grant>; 2],
     /// Size of the newer generation: its tags, plus one for each grant.
@@ -54,10 +54,10 @@ struct Cache {
 /// The grants of one client.
 pub(crate) struct Grants {
     /// Whether this client's role needs grants. False for an operator.
-    pub(crate) applies: bool,
+    pub(crate) role_needs_grants: bool,
     /// Whether the cluster enforces grants, if known. Clients that act for access keys share it.
     are_enforced: Arc<Mutex<Option<bool>>>,
-    cache: Mutex<Cache>,
+    cache: Mutex<GrantCache>,
     /// Held while a grant is requested, so that the chunks of one download share the request.
     pub(crate) requesting: tokio::sync::Mutex<()>,
 }
@@ -67,7 +67,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Attaches passes, if there are any, to a request for a data node.
-pub(crate) fn showing(passes: impl IntoIterator<Item = Pass>, request: DataRequest) -> Request {
+pub(crate) fn attach_passes(
+    passes: impl IntoIterator<Item = Pass>,
+    request: DataRequest,
+) -> Request {
     let passes = Vec::from_iter(passes);
     if passes.is_empty() {
         request.into()
@@ -80,7 +83,7 @@ impl Grants {
     pub(crate) fn new(role: Role) -> Self {
         let (are_enforced, cache, requesting) = Default::default();
         Self {
-            applies: needs_grant(role),
+            role_needs_grants: needs_grant(role),
             are_enforced,
             cache,
             requesting,
@@ -91,7 +94,7 @@ impl Grants {
     pub(crate) fn sibling(&self) -> Self {
         let (cache, requesting) = Default::default();
         Self {
-            applies: self.applies,
+            role_needs_grants: self.role_needs_grants,
             are_enforced: self.are_enforced.clone(),
             cache,
             requesting,
@@ -99,7 +102,7 @@ impl Grants {
     }
 
     pub(crate) fn are_enforced(&self) -> Option<bool> {
-        if self.applies {
+        if self.role_needs_grants {
             *lock(&self.are_enforced)
         } else {
             Some(false)
@@ -110,8 +113,8 @@ impl Grants {
         *lock(&self.are_enforced) = Some(are_enforced);
     }
 
-    pub(crate) fn cached(&self, origin: Origin) -> Option<Pass> {
-        let key = (origin.file, origin.first());
+    pub(crate) fn cached(&self, origin: ChunkOrigin) -> Option<Pass> {
+        let key = (origin.file, origin.first_in_grant());
         lock(&self.cache)
             .generations
             .iter()
@@ -131,8 +134,8 @@ impl Grants {
     }
 
     /// Drops the grant of a pass that a data node has rejected. Returns whether a new grant could help.
-    pub(crate) fn reject(&self, origin: Origin, pass: Option<Pass>) -> bool {
-        let key = (origin.file, origin.first());
+    pub(crate) fn reject(&self, origin: ChunkOrigin, pass: Option<Pass>) -> bool {
+        let key = (origin.file, origin.first_in_grant());
         for grants in &mut lock(&self.cache).generations {
             if grants
                 .get(&key)
@@ -145,11 +148,11 @@ impl Grants {
         // The denial may mean that grants are now enforced, but can have other causes. Forget a
         // cached "not enforced", so that the metadata nodes are asked again.
         lock(&self.are_enforced).take_if(|are_enforced| !*are_enforced);
-        self.applies
+        self.role_needs_grants
     }
 
     /// Returns whether the response to a request should come with grants.
-    pub(crate) fn come_with(&self, request: &Request) -> bool {
+    pub(crate) fn should_accompany(&self, request: &Request) -> bool {
         let is_lookup = match request {
             Request::Metadata(MetadataRequest::Resolve(names)) => !names.is_empty(),
             Request::Metadata(MetadataRequest::Read { query, .. }) => {

@@ -111,13 +111,13 @@ impl Client {
     ///
     /// Only the [common errors](Client#errors).
     pub async fn tokens(&self) -> Result<Vec<TokenRecord>, ClientError> {
-        let of_gateways = self
+        let gateway_query = self
             .supports_gateways()
             .await?
             .then_some(Query::GatewayTokens);
 
         let mut all = Vec::new();
-        for query in std::iter::once(Query::Tokens).chain(of_gateways) {
+        for query in std::iter::once(Query::Tokens).chain(gateway_query) {
             let QueryReply::Tokens(tokens) = self.inner.read(query).await? else {
                 return Err(unexpected().into());
             };

@@ -134,8 +134,8 @@ impl<'a> KeyringCopy<'a> {
         }
 
         let _lock = self.lock()?;
-        let kept = self.archive(&fs::read(self.path())?)?;
-        fs::remove_file(self.path()).map(|()| Some(kept))
+        let archived = self.archive(&fs::read(self.path())?)?;
+        fs::remove_file(self.path()).map(|()| Some(archived))
     }
 }
 

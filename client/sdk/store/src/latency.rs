@@ -3,7 +3,7 @@
 //! The 95th percentile of recent reads from all disks sets the hedge delay. A moving average per disk
 //! identifies slow disks. A read that lost to its hedge counts with the time it had taken so far. Readers
 //! avoid a slow disk and so get no new samples from it, which is why the classification expires after
-//! [`RETRY`]. Latencies are normalised per MiB, so that chunks of different sizes are comparable.
+//! [`SLOW_DISK_RETRY`]. Latencies are normalised per MiB, so that chunks of different sizes are comparable.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -19,18 +19,18 @@ pub(crate) const MAX_HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// Minimum hedge delay, because each hedge costs a second read.
 const MIN_HEDGE_DELAY: Duration = Duration::from_millis(10);
 /// A disk is slow if its average latency exceeds the median of the other disks by this factor.
-const SLOW: f64 = 4.0;
+const SLOW_FACTOR: f64 = 4.0;
 /// Weight of a new sample in a disk's moving average.
-const WEIGHT: f64 = 0.1;
+const SAMPLE_WEIGHT: f64 = 0.1;
 
 /// Time without a new sample after which a slow disk is tried again.
-const RETRY: Duration = Duration::from_secs(30);
+const SLOW_DISK_RETRY: Duration = Duration::from_secs(30);
 
 /// A disk's average latency in seconds per MiB, and when it was last updated.
 #[derive(Debug)]
-struct Disk {
+struct DiskLatency {
     mean: f64,
-    noted: Instant,
+    updated_at: Instant,
 }
 
 /// Read latency statistics.
@@ -38,23 +38,23 @@ struct Disk {
 pub(crate) struct Latency {
     recent: VecDeque<f64>,
     // Bounded by the number of disks in the cluster map.
-    disks: HashMap<DiskId, Disk>,
+    disks: HashMap<DiskId, DiskLatency>,
 }
 
 /// Converts a duration to seconds per MiB, rounding the size up to whole MiB.
-fn scaled(time: Duration, bytes: u32) -> f64 {
+fn seconds_per_mib(time: Duration, bytes: u32) -> f64 {
     time.as_secs_f64() / f64::from(bytes.div_ceil(1 << 20).max(1))
 }
 
 impl Latency {
     /// Records the duration of a completed read.
     pub(crate) fn record(&mut self, disk: DiskId, bytes: u32, took: Duration, now: Instant) {
-        let seconds = scaled(took, bytes);
+        let seconds = seconds_per_mib(took, bytes);
         if self.recent.len() >= SAMPLES {
             self.recent.pop_front();
         }
         self.recent.push_back(seconds);
-        self.weigh(disk, seconds, now);
+        self.update_average(disk, seconds, now);
     }
 
     /// Records a read that was cancelled after `took` because its hedge was faster. Its full duration is
@@ -66,19 +66,19 @@ impl Latency {
         took: Duration,
         now: Instant,
     ) {
-        let seconds = scaled(took, bytes);
+        let seconds = seconds_per_mib(took, bytes);
         if self.disks.get(&disk).is_none_or(|d| d.mean < seconds) {
-            self.weigh(disk, seconds, now);
+            self.update_average(disk, seconds, now);
         }
     }
 
-    fn weigh(&mut self, disk: DiskId, seconds: f64, now: Instant) {
-        let known = self.disks.entry(disk).or_insert(Disk {
+    fn update_average(&mut self, disk: DiskId, seconds: f64, now: Instant) {
+        let known = self.disks.entry(disk).or_insert(DiskLatency {
             mean: seconds,
-            noted: now,
+            updated_at: now,
         });
-        known.mean += WEIGHT * (seconds - known.mean);
-        known.noted = now;
+        known.mean += SAMPLE_WEIGHT * (seconds - known.mean);
+        known.updated_at = now;
     }
 
     /// Returns how long to wait for a read of `bytes` before hedging: the 95th percentile of recent reads,
@@ -101,7 +101,7 @@ impl Latency {
         let Some(own) = self.disks.get(&disk) else {
             return false;
         };
-        if now.saturating_duration_since(own.noted) > RETRY {
+        if now.saturating_duration_since(own.updated_at) > SLOW_DISK_RETRY {
             return false;
         }
 
@@ -117,7 +117,7 @@ impl Latency {
 
         others.sort_by(f64::total_cmp);
         let median = others[others.len() / 2].max(MIN_HEDGE_DELAY.as_secs_f64() / 10.0);
-        own.mean > SLOW * median
+        own.mean > SLOW_FACTOR * median
     }
 }
 
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_read_is_late_at_the_95th_percentile_within_bounds() {
+    fn hedge_delay_is_clamped_95th_percentile() {
         let mut latency = Latency::default();
         let now = Instant::now();
         assert_eq!(
@@ -155,7 +155,7 @@ mod tests {
     }
 
     /// Returns statistics in which disks 0 to 2 respond in 5 ms.
-    fn three_that_are_fast(now: Instant) -> Latency {
+    fn three_fast_disks(now: Instant) -> Latency {
         let mut latency = Latency::default();
         for _ in 0..20 {
             (0..3).for_each(|n| latency.record(DiskId(n), 1 << 20, Duration::from_millis(5), now));
@@ -164,9 +164,9 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_disk_is_seen_and_recovers() {
+    fn slow_disk_is_detected_and_recovers() {
         let now = Instant::now();
-        let mut latency = three_that_are_fast(now);
+        let mut latency = three_fast_disks(now);
         (0..20).for_each(|_| latency.record(DiskId(3), 1 << 20, Duration::from_millis(100), now));
         let slow = (0..4)
             .map(|n| latency.is_slow(DiskId(n), now))
@@ -179,9 +179,9 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_never_answers_is_seen_by_the_hedges_that_beat_it_and_tried_again_later() {
+    fn cancelled_reads_mark_disk_slow_until_retry() {
         let now = Instant::now();
-        let mut latency = three_that_are_fast(now);
+        let mut latency = three_fast_disks(now);
         let usual = latency.hedge_delay(1 << 20);
 
         latency.record(DiskId(3), 1 << 20, Duration::from_millis(5), now);
@@ -195,7 +195,7 @@ mod tests {
             "what is usual is what reads that ended took"
         );
 
-        assert!(!latency.is_slow(DiskId(3), now + RETRY + Duration::from_secs(1)));
+        assert!(!latency.is_slow(DiskId(3), now + SLOW_DISK_RETRY + Duration::from_secs(1)));
 
         // A read that is cancelled early must not lower a slow disk's average.
         latency.record_cancelled_sample(DiskId(3), 1 << 20, Duration::from_millis(1), now);

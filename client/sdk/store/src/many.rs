@@ -57,7 +57,7 @@ impl Client {
         B: Into<Bytes>,
     {
         let client = self.clone();
-        in_order(files.map(move |(options, content)| {
+        spawn_ordered(files.map(move |(options, content)| {
             let client = client.clone();
             let content: Bytes = content.into();
             (content.len(), async move {
@@ -101,7 +101,7 @@ impl Client {
         S: Stream<Item = Source>,
     {
         let client = self.clone();
-        in_order(sources.map(move |source| {
+        spawn_ordered(sources.map(move |source| {
             let client = client.clone();
             let opening = async move {
                 let mut download = client.get(&source, None).await?;
@@ -114,7 +114,7 @@ impl Client {
 }
 
 /// Runs jobs as tasks within the window, and yields their results in order. Each job states its size in bytes.
-fn in_order<T, F>(
+fn spawn_ordered<T, F>(
     jobs: impl Stream<Item = (usize, F)>,
 ) -> impl Stream<Item = Result<T, ClientError>> + Unpin
 where
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn results_keep_their_order_and_the_input_is_read_only_within_the_window() {
+    async fn results_are_ordered_and_read_ahead_is_bounded() {
         for (size, window) in [
             (1, WINDOW_FILES),
             (WINDOW_BYTES / 4, 4),
@@ -178,7 +178,7 @@ mod tests {
                 })
             };
 
-            let mut results = in_order(stream::iter(0..600).map(job));
+            let mut results = spawn_ordered(stream::iter(0..600).map(job));
             for n in 0..600 {
                 assert_eq!(results.next().await.unwrap().unwrap(), n);
                 assert_eq!(started.get(), (n + window).min(600));

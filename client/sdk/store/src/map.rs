@@ -11,7 +11,7 @@ use wmall_transport::Target;
 use crate::latency::Latency;
 
 /// How long a node or disk is tried last after a failure.
-const AVOID: Duration = Duration::from_secs(2);
+const AVOID_PERIOD: Duration = Duration::from_secs(2);
 
 struct TopologyView {
     topology: Arc<Topology>,
@@ -87,17 +87,18 @@ impl TopologyCache {
     /// Returns the cluster's time in milliseconds since the Unix epoch, extrapolated from the last reading.
     /// Falls back to the local clock if there is no reading.
     pub(crate) fn now_ms(&self) -> u64 {
-        let moved = |(ms, at): (u64, Instant)| ms.saturating_add(at.elapsed().as_millis() as u64);
+        let extrapolate =
+            |(ms, at): (u64, Instant)| ms.saturating_add(at.elapsed().as_millis() as u64);
         self.lock()
             .time
-            .map_or_else(wmall_base::clock::now_ms, moved)
+            .map_or_else(wmall_base::clock::now_ms, extrapolate)
     }
 
     /// Returns whether the last reading of the cluster's clock is younger than the given age.
-    pub(crate) fn has_clock_reading_within(&self, lately: Duration) -> bool {
+    pub(crate) fn has_clock_reading_within(&self, max_age: Duration) -> bool {
         self.lock()
             .time
-            .is_some_and(|(_, at)| at.elapsed() < lately)
+            .is_some_and(|(_, at)| at.elapsed() < max_age)
     }
 
     /// Returns whether the caller should read the cluster's clock again. Once the last reading is
@@ -144,7 +145,9 @@ impl TopologyCache {
             true => Avoided::Disk(slot.disk),
             false => Avoided::Node(slot.target.node.clone()),
         };
-        self.lock().avoided.insert(avoided, Instant::now() + AVOID);
+        self.lock()
+            .avoided
+            .insert(avoided, Instant::now() + AVOID_PERIOD);
     }
 
     /// Records the duration of a completed read.
@@ -171,19 +174,19 @@ impl TopologyCache {
 
     /// Lists the slots of a replica set for a writer: healthy ones first, then slow ones, then unresponsive
     /// ones.
-    pub(crate) fn slots(&self, topology: &Topology, row: &PgRow) -> Vec<SlotTarget> {
+    pub(crate) fn write_targets(&self, topology: &Topology, row: &PgRow) -> Vec<SlotTarget> {
         let known = self.lock();
         let places = row
             .slots
             .iter()
             .enumerate()
             .map(|(slot, &disk)| (slot as u8, disk, false));
-        known.in_order(topology, places)
+        known.ranked_targets(topology, places)
     }
 
     /// Lists the slots of a replica set for a reader. For a moving slot, the source disks come before the
     /// destination, which holds little data yet. `rotate` spreads readers across the slots.
-    pub(crate) fn places(
+    pub(crate) fn read_targets(
         &self,
         topology: &Topology,
         row: &PgRow,
@@ -200,13 +203,13 @@ impl TopologyCache {
                 let moving = row.dirty_at[slot].is_some() && !row.sources[slot].is_empty();
                 sources.chain([(slot as u8, row.slots[slot], moving)])
             });
-        let mut places = known.in_order(topology, places);
+        let mut places = known.ranked_targets(topology, places);
 
         // Try the destination of a moving slot after the other responsive disks.
         places
             .iter_mut()
             .for_each(|p| p.is_filling = p.moving && row.slots.contains(&p.disk));
-        places.sort_by_key(|p| (p.silent, p.is_filling));
+        places.sort_by_key(|p| (p.is_unresponsive, p.is_filling));
         places
     }
 }
@@ -214,7 +217,7 @@ impl TopologyCache {
 impl TopologyView {
     /// Resolves each `(slot, disk, moving)` to a target. Sorts healthy targets first, then slow,
     /// then unresponsive.
-    fn in_order(
+    fn ranked_targets(
         &self,
         topology: &Topology,
         places: impl Iterator<Item = (u8, DiskId, bool)>,
@@ -233,7 +236,7 @@ impl TopologyView {
                 slot,
                 disk,
                 target,
-                silent,
+                is_unresponsive: silent,
                 slow,
                 moving,
                 is_filling: false,
@@ -241,7 +244,7 @@ impl TopologyView {
         };
 
         let mut slots: Vec<SlotTarget> = places.filter_map(target).collect();
-        slots.sort_by_key(|s| (s.silent, s.slow));
+        slots.sort_by_key(|s| (s.is_unresponsive, s.slow));
         slots
     }
 }
@@ -254,7 +257,7 @@ pub(crate) struct SlotTarget {
     pub(crate) target: Target,
     /// Whether the disk or its node has failed recently, is suspected to be down, or is not trusted
     /// by the cluster map.
-    pub(crate) silent: bool,
+    pub(crate) is_unresponsive: bool,
     pub(crate) slow: bool,
     /// Whether the slot is moving from or to this disk, in which case the disk may not have the piece.
     pub(crate) moving: bool,

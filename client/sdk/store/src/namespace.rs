@@ -84,7 +84,7 @@ impl Client {
             .await
     }
 
-    pub(crate) async fn name(&self, command: NameCommand) -> Result<(), ClientError> {
+    pub(crate) async fn send_name_command(&self, command: NameCommand) -> Result<(), ClientError> {
         self.inner
             .command(|request| MetadataRequest::Name { request, command })
             .await?;
@@ -117,7 +117,7 @@ impl Client {
         condition: Condition,
         purge: bool,
     ) -> Result<(), ClientError> {
-        self.name(NameCommand::Remove {
+        self.send_name_command(NameCommand::Remove {
             bucket,
             name,
             condition,
@@ -138,7 +138,7 @@ impl Client {
         name: ObjectName,
         version: Option<u64>,
     ) -> Result<(), ClientError> {
-        self.name(NameCommand::Restore {
+        self.send_name_command(NameCommand::Restore {
             bucket,
             name,
             version,
@@ -153,7 +153,8 @@ impl Client {
     ///
     /// `NotFound` if the file does not exist or is not pinned.
     pub async fn unpin(&self, file: FileId, purge: bool) -> Result<(), ClientError> {
-        self.name(NameCommand::Unpin { file, purge }).await
+        self.send_name_command(NameCommand::Unpin { file, purge })
+            .await
     }
 
     /// Undoes [`Client::unpin`].
@@ -162,7 +163,7 @@ impl Client {
     ///
     /// `NotFound` unless the file was unpinned within the last day and not purged.
     pub async fn repin(&self, file: FileId) -> Result<(), ClientError> {
-        self.name(NameCommand::Repin(file)).await
+        self.send_name_command(NameCommand::Repin(file)).await
     }
 
     /// Permanently deletes a bucket's noncurrent versions, and returns how many there were.
@@ -256,7 +257,8 @@ impl Client {
         bucket: BucketName,
         versions: Vec<(ObjectName, u64)>,
     ) -> Result<(), ClientError> {
-        self.name(NameCommand::Purge { bucket, versions }).await
+        self.send_name_command(NameCommand::Purge { bucket, versions })
+            .await
     }
 
     /// Adds a name, a noncurrent version or a pin to a stored file, keeping its timestamps from another
@@ -268,7 +270,8 @@ impl Client {
     /// is taken, `Locked` if the bucket has a retention, `QuotaExceeded`, or `Unsupported` below feature
     /// level 3.
     pub async fn import(&self, file: FileId, reference: Reference) -> Result<(), ClientError> {
-        self.name(NameCommand::Import { file, reference }).await
+        self.send_name_command(NameCommand::Import { file, reference })
+            .await
     }
 
     /// Returns a page of a bucket's noncurrent versions (removed or overwritten objects), and whether more
@@ -284,7 +287,7 @@ impl Client {
         after: Option<(ObjectName, u64)>,
         limit: u32,
     ) -> Result<(Vec<TrashEntry>, bool), ClientError> {
-        let place = self.inner.place(&bucket).await?;
+        let storage = self.inner.bucket_storage(&bucket).await?;
         match self
             .inner
             .read(Query::Trash {
@@ -298,7 +301,7 @@ impl Client {
             QueryReply::Trash { mut entries, more } => {
                 entries
                     .iter_mut()
-                    .for_each(|entry| place.correct(&mut entry.record.object.size));
+                    .for_each(|entry| storage.correct_size(&mut entry.record.object.size));
                 Ok((entries, more))
             }
             _ => Err(unexpected().into()),
@@ -393,13 +396,14 @@ impl Client {
             after,
             limit,
         };
-        let (place, listed) = tokio::try_join!(self.inner.place(&bucket), self.inner.read(query))?;
+        let (storage, listed) =
+            tokio::try_join!(self.inner.bucket_storage(&bucket), self.inner.read(query))?;
 
         match listed {
             QueryReply::Objects { mut entries, more } => {
                 entries
                     .iter_mut()
-                    .for_each(|entry| place.correct(&mut entry.record.size));
+                    .for_each(|entry| storage.correct_size(&mut entry.record.size));
                 Ok((entries, more))
             }
             _ => Err(unexpected().into()),
@@ -428,13 +432,13 @@ impl Client {
             after: after.clone(),
             limit,
         };
-        let place = self.inner.place(&bucket).await?;
+        let storage = self.inner.bucket_storage(&bucket).await?;
 
         match self.inner.read(query).await {
             Ok(QueryReply::Delimited { mut entries, more }) => {
                 entries
                     .iter_mut()
-                    .for_each(|entry| place.correct_entry(entry));
+                    .for_each(|entry| storage.correct_entry(entry));
                 return Ok((entries, more));
             }
             Ok(_) => return Err(unexpected().into()),

@@ -7,7 +7,7 @@ use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UserCommand
 use wmall_proto::{ErrorCode, FileId, RpcError};
 
 use crate::error::ClientError;
-use crate::grants::Origin;
+use crate::grants::ChunkOrigin;
 use crate::store::{Client, ClientInner, unexpected};
 
 /// How long the leader has to respond before any member is asked.
@@ -98,24 +98,24 @@ impl ClientInner {
     }
 
     /// Returns the pass for a chunk, or `None` if the client needs none.
-    pub(crate) async fn pass(&self, origin: Origin) -> Result<Option<Pass>, RpcError> {
-        let known = || match self.grants.are_enforced() {
+    pub(crate) async fn pass(&self, origin: ChunkOrigin) -> Result<Option<Pass>, RpcError> {
+        let cached_pass = || match self.grants.are_enforced() {
             Some(false) => Some(None),
             _ => self.grants.cached(origin).map(Some),
         };
-        if let Some(pass) = known() {
+        if let Some(pass) = cached_pass() {
             return Ok(pass);
         }
 
         let _one_at_a_time = self.grants.requesting.lock().await;
         // Another task may have fetched the grant while this one waited for the lock.
-        if let Some(pass) = known() {
+        if let Some(pass) = cached_pass() {
             return Ok(pass);
         }
 
         let query = Query::Grant {
             file: origin.file,
-            first: origin.first(),
+            first: origin.first_in_grant(),
         };
         let grant = match Box::pin(self.request_grant(query)).await {
             // No metadata node is reachable. Try without a pass, which works if the cluster does
@@ -130,7 +130,7 @@ impl ClientInner {
         let pass = grant.as_ref().and_then(|grant| origin.pass_in(grant));
         grant
             .into_iter()
-            .for_each(|grant| self.grants.insert(origin.first(), grant));
+            .for_each(|grant| self.grants.insert(origin.first_in_grant(), grant));
         Ok(pass)
     }
 
@@ -138,7 +138,7 @@ impl ClientInner {
     /// pass.
     pub(crate) async fn with_pass<T, F: Future<Output = Result<T, RpcError>>>(
         &self,
-        origin: Origin,
+        origin: ChunkOrigin,
         call: impl Fn(Option<Pass>) -> F,
     ) -> Result<T, RpcError> {
         let mut may_retry = true;

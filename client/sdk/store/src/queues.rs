@@ -34,7 +34,7 @@ pub(crate) struct SmallPut {
 }
 
 /// The receipts that a batch collected for a chunk. They may be too few.
-pub(crate) struct Stored {
+pub(crate) struct BatchPutOutcome {
     /// Version of the replica set that the receipts are valid for.
     pub(crate) row_version: u64,
     pub(crate) outcome: PutOutcome,
@@ -50,22 +50,22 @@ pub(crate) struct SmallRead {
 }
 
 /// The outcome of sending a write in a batch.
-pub(crate) enum Attempt {
+pub(crate) enum WriteAttempt {
     /// The result that a single call would have returned.
     Final(Result<Written, RpcError>),
     /// The write may or may not have taken effect.
     Uncertain,
 }
 
-pub(crate) type Name = (BucketName, ObjectName);
-pub(crate) type Resolved = Result<ResolvedObject, RpcError>;
+pub(crate) type BucketAndName = (BucketName, ObjectName);
+pub(crate) type ResolveResult = Result<ResolvedObject, RpcError>;
 
 /// One combiner for each kind of call that can be batched.
 pub(crate) struct Queues {
-    pub(crate) puts: Arc<Combiner<SmallPut, Stored>>,
+    pub(crate) puts: Arc<Combiner<SmallPut, BatchPutOutcome>>,
     pub(crate) reads: Arc<Combiner<SmallRead, Bytes>>,
-    pub(crate) writes: Arc<Combiner<Write, Attempt>>,
-    pub(crate) names: Arc<Combiner<Name, Resolved>>,
+    pub(crate) writes: Arc<Combiner<Write, WriteAttempt>>,
+    pub(crate) names: Arc<Combiner<BucketAndName, ResolveResult>>,
     pub(crate) versions: Arc<Combiner<VersionRef, Result<FoundVersion, RpcError>>>,
     /// Progress of the batches in flight.
     pub(crate) progress: Progress,
@@ -98,7 +98,7 @@ impl Queues {
     }
 
     /// Announces the calls that follow a batch of lookups: reads of the `small` files, and then the next lookups.
-    pub(crate) fn expect_after_names<I: Send + 'static, O: Send + 'static>(
+    pub(crate) fn expect_after_lookups<I: Send + 'static, O: Send + 'static>(
         &self,
         queue: &Combiner<I, O>,
         names: usize,

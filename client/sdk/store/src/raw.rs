@@ -83,7 +83,7 @@ impl Client {
         match (self.inner.inspect(&wanted, false).await, entry.kind) {
             (Ok(FoundVersion::Object(found, info)), _) => {
                 // Leave out a retention that merely repeats the bucket's rule.
-                let of_bucket = record
+                let bucket_retention = record
                     .properties
                     .lock
                     .with_bucket(&bucket.rules, &found.record)
@@ -93,7 +93,7 @@ impl Client {
                     .properties
                     .lock
                     .retention
-                    .take_if(|own| Some(*own) == of_bucket);
+                    .take_if(|own| Some(*own) == bucket_retention);
                 record.origin = found.record.modified_ms * 1000;
                 record.content = Some(VersionContent {
                     object: found.record,

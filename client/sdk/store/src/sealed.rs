@@ -15,14 +15,14 @@ use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Query, QueryReply, UserCommand};
 use wmall_proto::{BucketName, ErrorCode, RpcError};
 
-use crate::bucket_cache::Place;
+use crate::bucket_cache::BucketStorage;
 use crate::error::ClientError;
 use crate::keyring_copy::{KeyringCopy, Secrets, conflict, error, read_optional, unreadable};
 use crate::seal::{Keyring, ReaderId, ReaderKey, SealKeys, bound_twin, strict_mark};
 use crate::store::{Client, ClientInner, unexpected};
 
 /// Name of the reader key's file in an identity directory.
-const READER_KEY: &str = "reader.key";
+const READER_KEY_FILE: &str = "reader.key";
 const MAX_READERS: usize = 128;
 const MAX_KEYS: usize = 1024;
 
@@ -71,7 +71,7 @@ impl ReaderKey {
     ///
     /// `Denied` if the file is unreadable or malformed.
     pub fn load(identity_dir: &Path) -> Result<Option<Self>, RpcError> {
-        let path = identity_dir.join(READER_KEY);
+        let path = identity_dir.join(READER_KEY_FILE);
         let malformed = || {
             unreadable(
                 &path,
@@ -95,8 +95,8 @@ impl ReaderKey {
         }
 
         let key = Self::generate();
-        let path = identity_dir.join(READER_KEY);
-        let part = path.with_extension(format!(
+        let path = identity_dir.join(READER_KEY_FILE);
+        let temp_path = path.with_extension(format!(
             "{:x}",
             u64::from_le_bytes(wmall_base::random::bytes())
         ));
@@ -106,16 +106,16 @@ impl ReaderKey {
                 .write(true)
                 .create_new(true)
                 .mode(0o600)
-                .open(&part)?;
+                .open(&temp_path)?;
             file.write_all(key.to_text().as_bytes())
                 .and_then(|()| file.sync_all())?;
             // Unlike a rename, a link cannot replace a key that another process has just created.
-            std::fs::hard_link(&part, &path)
+            std::fs::hard_link(&temp_path, &path)
                 .and_then(|()| std::fs::File::open(identity_dir)?.sync_all())
         };
 
         let written = write();
-        let _ = std::fs::remove_file(&part);
+        let _ = std::fs::remove_file(&temp_path);
         match written {
             Ok(()) => Ok((key, Some(path))),
             Err(why) if why.kind() == ErrorKind::AlreadyExists && path.is_file() => {
@@ -151,44 +151,50 @@ impl ClientInner {
     }
 
     /// Returns a bucket's pool and keys from the cache. They may be up to two seconds old.
-    pub(crate) async fn place(self: &Arc<Self>, name: &BucketName) -> Result<Place, RpcError> {
-        let Some((place, is_due)) = self.buckets.get(name) else {
-            return Box::pin(self.current_place(name)).await;
+    pub(crate) async fn bucket_storage(
+        self: &Arc<Self>,
+        name: &BucketName,
+    ) -> Result<BucketStorage, RpcError> {
+        let Some((storage, is_due)) = self.buckets.get(name) else {
+            return Box::pin(self.fetch_bucket_storage(name)).await;
         };
 
         if is_due {
             let this = self.clone();
             let name = name.clone();
             wmall_tasks::spawn(async move {
-                this.current_place(&name)
+                this.fetch_bucket_storage(&name)
                     .await
                     .inspect_err(|_| this.buckets.forget(&name))
             });
         }
-        Ok(place)
+        Ok(storage)
     }
 
     /// Reads a bucket's pool and keys from the leader, and caches them.
-    pub(crate) async fn current_place(&self, name: &BucketName) -> Result<Place, RpcError> {
+    pub(crate) async fn fetch_bucket_storage(
+        &self,
+        name: &BucketName,
+    ) -> Result<BucketStorage, RpcError> {
         let since = Instant::now();
         // Read the copy first. A concurrent call may update it, and the response would then look outdated.
-        let copy = self.copy(name).read();
+        let copy = self.keyring_copy(name).read();
         let (Bucket { pool, .. }, keyring) = self.read_bucket(name).await?;
-        self.need_pool(pool).await?;
+        self.ensure_pool(pool).await?;
 
         let opened = copy
             .and_then(|copy| self.open_keyring(name, copy, keyring.as_deref()))
             .transpose();
-        let place = Place {
+        let storage = BucketStorage {
             pool,
             sealed: opened.map(|opened| opened.map(|(_, _, secrets)| SealKeys::new(secrets))),
         };
 
-        self.buckets.add(name, place.clone(), since);
-        Ok(place)
+        self.buckets.add(name, storage.clone(), since);
+        Ok(storage)
     }
 
-    fn copy<'a>(&self, bucket: &'a BucketName) -> KeyringCopy<'a> {
+    fn keyring_copy<'a>(&self, bucket: &'a BucketName) -> KeyringCopy<'a> {
         KeyringCopy::of(&self.identity_dir, bucket)
     }
 
@@ -239,7 +245,7 @@ impl ClientInner {
         })?;
 
         if copy.as_ref() != Some(&keyring)
-            && let Err(error) = self.copy(bucket).update(stored, &key)
+            && let Err(error) = self.keyring_copy(bucket).update(stored, &key)
         {
             tracing::warn!(%error, %bucket, "cannot keep a copy of the bucket's keyring");
         }
@@ -255,7 +261,7 @@ impl Client {
     /// `Denied` if this client is not a reader. `Unsafe` if the keyring is not a successor of the
     /// last keyring that this client saw.
     pub async fn seal_keys(&self, bucket: &BucketName) -> Result<Option<SealKeys>, ClientError> {
-        Ok(self.inner.place(bucket).await?.keys()?)
+        Ok(self.inner.bucket_storage(bucket).await?.keys()?)
     }
 
     /// Renames this client's copy of a keyring, so that the client trusts the next keyring that it sees. Returns the
@@ -267,7 +273,7 @@ impl Client {
     pub fn set_keyring_aside(&self, bucket: &BucketName) -> Result<Option<PathBuf>, ClientError> {
         self.inner.buckets.forget(bucket);
         self.inner
-            .copy(bucket)
+            .keyring_copy(bucket)
             .set_aside()
             .map_err(|source| ClientError::Local {
                 what: "setting the keyring's copy aside",
@@ -326,7 +332,7 @@ impl Client {
         // Fail if this client has a copy of an earlier keyring, because a new keyring would lose
         // its keys.
         self.inner
-            .open_keyring(bucket, self.inner.copy(bucket).read()?, None)?;
+            .open_keyring(bucket, self.inner.keyring_copy(bucket).read()?, None)?;
 
         let secrets = self.new_secrets().await?;
         let keyring = Keyring::write(
@@ -350,8 +356,8 @@ impl Client {
         bucket: &BucketName,
         change: KeyringChange,
     ) -> Result<(), ClientError> {
-        let show = format!("`wmall seal show {bucket}` lists the readers, the owner first");
-        let copy = self.inner.copy(bucket).read()?;
+        let show_hint = format!("`wmall seal show {bucket}` lists the readers, the owner first");
+        let copy = self.inner.keyring_copy(bucket).read()?;
         let stored = self.inner.read_bucket(bucket).await?.1;
         let (
             key,
@@ -378,7 +384,7 @@ impl Client {
             return Err(error(
                 ErrorCode::Denied,
                 format!("only the owner of bucket {bucket} can change its keyring"),
-                show,
+                show_hint,
             )
             .into());
         }
@@ -392,7 +398,7 @@ impl Client {
                     return Err(error(
                         ErrorCode::BadRequest,
                         "the owner cannot be removed".into(),
-                        show,
+                        show_hint,
                     )
                     .into());
                 }
@@ -400,7 +406,7 @@ impl Client {
                     return Err(error(
                         ErrorCode::NotFound,
                         format!("{unknown} is not a reader"),
-                        show,
+                        show_hint,
                     )
                     .into());
                 }
@@ -447,7 +453,7 @@ impl Client {
     ///
     /// As [`Client::restore_keyring_from`].
     pub async fn restore_keyring(&self, bucket: &BucketName) -> Result<(), ClientError> {
-        self.restore_keyring_from(bucket, &self.inner.copy(bucket).path())
+        self.restore_keyring_from(bucket, &self.inner.keyring_copy(bucket).path())
             .await
     }
 
@@ -488,8 +494,8 @@ impl Client {
             return self.set_keyring(bucket, None, bytes, &key).await;
         };
         let Some(theirs) = Keyring::read(&stored, bucket.as_str()) else {
-            let kept = self.inner.copy(bucket).archive(&stored);
-            kept.map_err(|source| ClientError::Local {
+            let archived = self.inner.keyring_copy(bucket).archive(&stored);
+            archived.map_err(|source| ClientError::Local {
                 what: "saving the damaged keyring",
                 source,
             })?;
@@ -551,8 +557,8 @@ impl Client {
         self.inner.buckets.forget(bucket);
         set?;
 
-        let kept = self.inner.copy(bucket).update(&keyring, key);
-        kept.map_err(|source| ClientError::Local {
+        let saved = self.inner.keyring_copy(bucket).update(&keyring, key);
+        saved.map_err(|source| ClientError::Local {
             what: "the keyring was stored, but saving its local copy failed",
             source,
         })

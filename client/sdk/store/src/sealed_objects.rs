@@ -8,8 +8,8 @@ use wmall_proto::rpc::batch::ResolvedObject;
 use wmall_proto::versions::{FoundVersion, Properties, VersionRef, Versioning};
 use wmall_proto::{BucketName, FileId, ObjectName, RpcError};
 
-use crate::bucket_cache::Place;
-use crate::seal::{ID_BYTES, SealKeys, Subject};
+use crate::bucket_cache::BucketStorage;
+use crate::seal::{BindingSubject, ID_BYTES, SealKeys};
 use crate::store::{Client, ClientInner, unexpected};
 use crate::{ClientError, PutOptions, Source};
 
@@ -20,50 +20,50 @@ const RECENT_MS: u64 = 10_000;
 type ObjectKeys = Result<Option<SealKeys>, RpcError>;
 
 impl ClientInner {
-    /// Like [`Self::place`], but reads the keyring again if the cached keys cannot decrypt one of
+    /// Like [`Self::storage`], but reads the keyring again if the cached keys cannot decrypt one of
     /// the stored `etags`.
-    pub(crate) async fn place_for(
+    pub(crate) async fn bucket_storage_for_etags(
         self: &Arc<Self>,
         bucket: &BucketName,
         etags: &[&str],
-    ) -> Result<Place, RpcError> {
-        let place = self.place(bucket).await?;
-        if etags.iter().any(|etag| place.lacks_key_of(etag)) {
-            self.current_place(bucket).await
+    ) -> Result<BucketStorage, RpcError> {
+        let storage = self.bucket_storage(bucket).await?;
+        if etags.iter().any(|etag| storage.lacks_key_of(etag)) {
+            self.fetch_bucket_storage(bucket).await
         } else {
-            Ok(place)
+            Ok(storage)
         }
     }
 
     /// Looks up an object and its keys. For a sealed object, returns the plaintext size and
     /// decrypted attributes.
-    pub(crate) async fn find(
+    pub(crate) async fn find_object(
         self: &Arc<Self>,
         bucket: &BucketName,
         name: &ObjectName,
         with_attributes: bool,
     ) -> Result<(ResolvedObject, ObjectKeys), RpcError> {
-        self.need_map().await?;
+        self.ensure_map().await?;
 
         // Look up the bucket and the object concurrently. A sealed object needs its attributes, so
         // its lookup is repeated if the bucket was not yet known to be sealed.
         let with_attributes =
             with_attributes || self.acting_for.is_some() || self.buckets.was_sealed(bucket);
         let resolving = async { Ok(self.resolve(bucket, name, with_attributes).await) };
-        let (place, found) = tokio::try_join!(self.place(bucket), resolving)?;
-        let found = match place.sealed.is_some() && !with_attributes {
+        let (storage, found) = tokio::try_join!(self.bucket_storage(bucket), resolving)?;
+        let found = match storage.sealed.is_some() && !with_attributes {
             true => Box::pin(self.resolve(bucket, name, true)).await?,
             false => found?,
         };
 
-        self.unseal(place, bucket, name, found).await
+        self.unseal(storage, bucket, name, found).await
     }
 
     /// Converts an object's stored size and attributes to plaintext, and selects the keys that may
     /// decrypt its content.
     pub(crate) async fn unseal(
         self: &Arc<Self>,
-        mut place: Place,
+        mut storage: BucketStorage,
         bucket: &BucketName,
         name: &ObjectName,
         mut found: ResolvedObject,
@@ -73,18 +73,18 @@ impl ClientInner {
         }
 
         let may_lack_key = match &found.attributes {
-            Some(stored) => place.lacks_key_of(&stored.etag),
+            Some(stored) => storage.lacks_key_of(&stored.etag),
             None => {
-                place.sealed.is_some()
+                storage.sealed.is_some()
                     && self.map.now_ms().abs_diff(found.record.modified_ms) < RECENT_MS
             }
         };
         if may_lack_key {
-            place = self.current_place(bucket).await?;
+            storage = self.fetch_bucket_storage(bucket).await?;
         }
 
-        place.correct(&mut found.record.size);
-        let subject = Subject {
+        storage.correct_size(&mut found.record.size);
+        let subject = BindingSubject {
             bucket,
             name,
             purpose: Purpose::Object,
@@ -93,12 +93,12 @@ impl ClientInner {
         let opened = found
             .attributes
             .take()
-            .map(|stored| place.open(stored, Some(subject)))
+            .map(|stored| storage.open(stored, Some(subject)))
             .transpose();
 
         let keys = opened.and_then(|attributes| {
             found.attributes = attributes;
-            Ok(place
+            Ok(storage
                 .keys()?
                 .map(|keys| keys.for_object(found.attributes.as_ref())))
         });

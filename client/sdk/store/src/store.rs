@@ -20,14 +20,14 @@ use crate::error::ClientError;
 use crate::grants::Grants;
 use crate::map::{SlotTarget, TopologyCache};
 use crate::queues::Queues;
-use crate::running::Running;
-use crate::window::Windows;
+use crate::running::RunningClock;
+use crate::window::TransferWindows;
 
 /// Maximum attempts to fetch the cluster map from the leader.
 const MAP_TRIES: usize = 5;
 
 /// Maximum time that opening a client waits for certificate renewal.
-const RENEWAL: Duration = Duration::from_secs(2);
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum age of the cluster clock reading that a request id is based on. An older one is refreshed first.
 const MAX_CLOCK_READING_AGE: Duration = Duration::from_secs(5);
@@ -82,10 +82,10 @@ pub(crate) struct ClientInner {
     pub(crate) endpoint: Endpoint,
     pub(crate) members: Arc<Members>,
     pub(crate) map: Arc<TopologyCache>,
-    pub(crate) running: Arc<Running>,
+    pub(crate) running_clock: Arc<RunningClock>,
     pub(crate) direct_shards: Arc<DirectShards>,
-    pub(crate) uploads: Arc<Windows>,
-    pub(crate) downloads: Arc<Windows>,
+    pub(crate) upload_windows: Arc<TransferWindows>,
+    pub(crate) download_windows: Arc<TransferWindows>,
     /// Background tasks that renew the certificate and tick the clock of running time.
     tasks: Arc<[AbortOnDropHandle<()>; 2]>,
     /// Set if a gateway acts for an access key, or with `Some(None)` for an anonymous caller.
@@ -94,7 +94,7 @@ pub(crate) struct ClientInner {
     pub(crate) queues: Queues,
     pub(crate) grants: Grants,
     /// The current wait for the metadata nodes, if any.
-    wait: Mutex<Option<Wait>>,
+    wait: Mutex<Option<MetadataWait>>,
     pub(crate) buckets: BucketCache,
     /// Directory with the client's certificates, its reader key, and copies of the keyrings that it
     /// has opened.
@@ -104,13 +104,13 @@ pub(crate) struct ClientInner {
 /// A wait for the metadata nodes. A cluster map refresh and the request that follows it share one timeout, so
 /// that the whole call ends within the configured time.
 #[derive(Clone, Copy)]
-struct Wait {
+struct MetadataWait {
     since: Instant,
     /// When the cluster map arrived, if the request has not followed yet.
     map_at: Option<Instant>,
 }
 
-impl Wait {
+impl MetadataWait {
     fn since(since: Instant) -> Self {
         Self {
             since,
@@ -126,11 +126,11 @@ impl Wait {
 }
 
 /// Ends the wait when it is dropped. A cancelled call would otherwise leave its deadline to the next call.
-pub(crate) struct EndsWait<'a>(pub(crate) &'a ClientInner);
+pub(crate) struct WaitGuard<'a>(pub(crate) &'a ClientInner);
 
-impl Drop for EndsWait<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
-        *self.0.waiting() = None;
+        *self.0.lock_wait() = None;
     }
 }
 
@@ -160,7 +160,7 @@ impl Client {
     pub async fn connect(config: &ClientConfig) -> Result<Self, ClientError> {
         let begun = Instant::now();
         let store = Self::open(config).await?;
-        *store.inner.waiting() = Some(Wait::since(begun));
+        *store.inner.lock_wait() = Some(MetadataWait::since(begun));
         store.inner.refresh().await?;
         Ok(store)
     }
@@ -190,7 +190,7 @@ impl Client {
         let renews = identity.peer().role != Role::Metadata;
         if renews && identity.peer().is_due(wmall_base::clock::now_ms()) {
             let trying = renew(&renewal, &endpoint);
-            if tokio::time::timeout(RENEWAL, trying).await.is_err() {
+            if tokio::time::timeout(RENEWAL_TIMEOUT, trying).await.is_err() {
                 tracing::warn!(
                     name: "the_certificate_is_due_for_renewal_and_was_not_renewed_in_time",
                     "the certificate is due for renewal, and the renewal timed out"
@@ -205,21 +205,21 @@ impl Client {
             }
         });
 
-        let running = Arc::new(Running::new());
-        let looking = wmall_tasks::spawn({
+        let running = Arc::new(RunningClock::new());
+        let ticker = wmall_tasks::spawn({
             let running = running.clone();
             async move { running.keep_ticking().await }
         });
 
         let inner = Arc::new(ClientInner {
             queues: Queues::new(),
-            tasks: Arc::new([renewal, looking].map(AbortOnDropHandle::new)),
+            tasks: Arc::new([renewal, ticker].map(AbortOnDropHandle::new)),
             acting_for: None,
             grants: Grants::new(identity.peer().role),
-            running,
+            running_clock: running,
             direct_shards: DirectShards::new(identity.peer().role).into(),
-            uploads: Arc::default(),
-            downloads: Arc::default(),
+            upload_windows: Arc::default(),
+            download_windows: Arc::default(),
             endpoint,
             members,
             map: Arc::new(TopologyCache::new()),
@@ -238,7 +238,7 @@ impl Client {
             endpoint,
             members,
             map,
-            running,
+            running_clock: running,
             tasks,
             timeout,
             ..
@@ -247,10 +247,10 @@ impl Client {
             endpoint: endpoint.clone(),
             members: members.clone(),
             map: map.clone(),
-            running: running.clone(),
+            running_clock: running.clone(),
             direct_shards: self.inner.direct_shards.clone(),
-            uploads: self.inner.uploads.clone(),
-            downloads: self.inner.downloads.clone(),
+            upload_windows: self.inner.upload_windows.clone(),
+            download_windows: self.inner.download_windows.clone(),
             tasks: tasks.clone(),
             acting_for: Some(key),
             grants: self.inner.grants.sibling(),
@@ -292,7 +292,7 @@ impl ClientInner {
     /// Wraps a request in `ActFor` if this client acts for somebody else and the request depends on scopes. A lookup of
     /// files also asks for their read grants.
     pub(crate) fn wrap<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
-        let wants_grants = self.grants.come_with(request);
+        let wants_grants = self.grants.should_accompany(request);
         let inner = match (self.acting_for, request) {
             (Some(key), _) if !Role::Gateway.may_call(request.kind()) => MetadataRequest::ActFor {
                 key,
@@ -312,7 +312,8 @@ impl ClientInner {
     /// Sorts the healthy slots at the front of `slots` by distance. The remaining slots keep their
     /// order.
     pub(crate) async fn nearest_first(&self, mut slots: Vec<SlotTarget>) -> Vec<SlotTarget> {
-        let is_usable = |slot: &&SlotTarget| !(slot.silent || slot.slow || slot.is_filling);
+        let is_usable =
+            |slot: &&SlotTarget| !(slot.is_unresponsive || slot.slow || slot.is_filling);
         let rest = slots.split_off(slots.iter().take_while(is_usable).count());
         let mut slots = self
             .endpoint
@@ -322,26 +323,26 @@ impl ClientInner {
         slots
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Option<Wait>> {
+    fn lock_wait(&self) -> MutexGuard<'_, Option<MetadataWait>> {
         self.wait.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns when the current wait for the metadata nodes times out. Starts a wait if there is none.
     pub(crate) fn deadline(&self) -> Instant {
-        let mut waiting = self.waiting();
+        let mut waiting = self.lock_wait();
         let wait = waiting
             .filter(|wait| !wait.is_over())
-            .unwrap_or_else(|| Wait::since(Instant::now()));
-        *waiting = Some(Wait::since(wait.since));
+            .unwrap_or_else(|| MetadataWait::since(Instant::now()));
+        *waiting = Some(MetadataWait::since(wait.since));
         wait.since + self.timeout
     }
 
     /// Sends a request to the leader, retrying until the deadline.
     pub(crate) async fn ask(&self, request: MetadataRequest) -> Result<Response, RpcError> {
         let request = Request::from(request);
-        let ends_wait = EndsWait(self);
+        let ends_wait = WaitGuard(self);
         let answer = loop {
-            let begun = self.running.now();
+            let begun = self.running_clock.now();
             let answer = self
                 .members
                 .call_until(&self.wrap(&request), self.deadline())
@@ -350,10 +351,10 @@ impl ClientInner {
             // If this process was suspended, the failure says nothing about the nodes, so retry. Every
             // request is safe to repeat.
             let failed = answer.as_ref().is_err_and(|e| e.code.is_transient());
-            if !failed || self.running.stopped_since(begun).is_none() {
+            if !failed || self.running_clock.suspended_since(begun).is_none() {
                 break answer;
             }
-            *self.waiting() = None;
+            *self.lock_wait() = None;
         };
 
         // Any member can serve the cluster map, so getting it does not show that there is a leader, and its
@@ -364,11 +365,11 @@ impl ClientInner {
         );
         let map_at = (answer.is_ok() && is_map).then(Instant::now);
         let continued = self
-            .waiting()
+            .lock_wait()
             .filter(|_| map_at.is_some())
-            .map(|wait| Wait { map_at, ..wait });
+            .map(|wait| MetadataWait { map_at, ..wait });
         drop(ends_wait);
-        *self.waiting() = continued;
+        *self.lock_wait() = continued;
 
         if let Ok(Response::Status(status)) = &answer {
             self.map.set_level(status.feature_level);
@@ -383,7 +384,7 @@ impl ClientInner {
         self: &Arc<Self>,
         request: impl FnOnce(RequestId) -> MetadataRequest,
     ) -> Result<Response, RpcError> {
-        let mut request = Request::from(request(self.new_request().await?));
+        let mut request = Request::from(request(self.new_request_id().await?));
         match self.command_once(&request).await {
             // The clock reading came from a lagging member. No attempt can have taken effect, so a new id is
             // safe.
@@ -391,7 +392,7 @@ impl ClientInner {
                 error,
                 may_have_effect: false,
             }) if error.code == ErrorCode::RequestExpired => {
-                renumber(&mut request, self.new_request().await?);
+                set_request_id(&mut request, self.new_request_id().await?);
                 self.command_once(&request).await
             }
             answer => answer,
@@ -418,7 +419,7 @@ impl ClientInner {
         }
     }
 
-    async fn new_request(&self) -> Result<RequestId, RpcError> {
+    async fn new_request_id(&self) -> Result<RequestId, RpcError> {
         if !self.map.has_clock_reading_within(MAX_CLOCK_READING_AGE) {
             // The refresh and the command share one timeout. If the refresh fails, the command would fail
             // too.
@@ -432,7 +433,7 @@ impl ClientInner {
 
     async fn command_once(self: &Arc<Self>, request: &Request) -> Result<Response, Refused> {
         let deadline = self.deadline().min(Instant::now() + LONGEST_RETRY);
-        let _ends_wait = EndsWait(self);
+        let _ends_wait = WaitGuard(self);
         self.write_until(request, deadline)
             .await
             .inspect_err(|Refused { error, .. }| {
@@ -466,7 +467,7 @@ impl ClientInner {
         .into();
 
         let left = self.deadline().saturating_duration_since(Instant::now());
-        let _ends_wait = EndsWait(self);
+        let _ends_wait = WaitGuard(self);
         match self
             .grants
             .receive(self.members.call_any(&self.wrap(&request), left).await?)?
@@ -485,7 +486,7 @@ impl ClientInner {
     }
 
     /// Fetches the cluster map if none is cached.
-    pub(crate) async fn need_map(&self) -> Result<(), RpcError> {
+    pub(crate) async fn ensure_map(&self) -> Result<(), RpcError> {
         if self.map.topology().version == 0 {
             self.refresh().await
         } else {
@@ -495,8 +496,8 @@ impl ClientInner {
 
     /// Fetches the cluster map and the cluster's time, unless both are cached. No member reports the time during an election,
     /// and the local clock is no substitute: after an outage, the cluster's clock may be hours behind.
-    pub(crate) async fn need_map_and_time(&self) -> Result<(), RpcError> {
-        self.need_map().await?;
+    pub(crate) async fn ensure_map_and_time(&self) -> Result<(), RpcError> {
+        self.ensure_map().await?;
         if self.map.has_clock_reading_within(Duration::MAX) {
             Ok(())
         } else {
@@ -521,7 +522,7 @@ impl ClientInner {
 
     /// Refreshes the cluster map if it lacks `pool`. The cached map may predate a pool that a bucket or file
     /// refers to.
-    pub(crate) async fn need_pool(&self, pool: PoolId) -> Result<(), RpcError> {
+    pub(crate) async fn ensure_pool(&self, pool: PoolId) -> Result<(), RpcError> {
         let is_missing = || !self.map.topology().pools.contains_key(&pool);
         if is_missing() {
             self.refresh().await?;
@@ -563,14 +564,14 @@ impl ClientInner {
     }
 
     fn apply_map(&self, reply: TopologyReply) -> Result<bool, RpcError> {
-        let is_of_leader = reply.suspects.is_some();
+        let is_from_leader = reply.suspects.is_some();
         self.map.update(reply)?;
 
         let topology = self.map.topology();
         self.endpoint.set_revoked(&topology.revoked);
         self.members.learn(&topology.members);
         self.members.compare_seeds(&topology.members);
-        Ok(is_of_leader)
+        Ok(is_from_leader)
     }
 
     /// Finds a pool by name or scheme. If neither is given, returns the oldest pool.
@@ -645,7 +646,7 @@ fn choose_pool(
     }
 }
 
-pub(crate) fn needs_versions() -> RpcError {
+pub(crate) fn versions_unsupported() -> RpcError {
     RpcError::new(
         ErrorCode::Unsupported,
         format!("this needs feature level {VERSIONS}"),
@@ -658,7 +659,7 @@ pub(crate) fn unexpected() -> RpcError {
 }
 
 /// Replaces a command's request id.
-fn renumber(request: &mut Request, id: RequestId) {
+fn set_request_id(request: &mut Request, id: RequestId) {
     if let Request::Metadata(
         MetadataRequest::Commit { request, .. }
         | MetadataRequest::Store { request, .. }

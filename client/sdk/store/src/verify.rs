@@ -18,13 +18,13 @@ use wmall_proto::{
 use wmall_tasks::SpawnBoxed;
 
 use crate::error::ClientError;
-use crate::get::{Source, Wanted};
-use crate::grants::{Origin, showing};
+use crate::get::{Source, WantedPiece};
+use crate::grants::{ChunkOrigin, attach_passes};
 use crate::map::SlotTarget;
 use crate::store::{Client, ClientInner, Progress, unexpected};
 
 /// Number of chunks verified concurrently.
-const PARALLEL: usize = 4;
+const CONCURRENT_CHUNKS: usize = 4;
 /// Timeout for a disk to sign an attestation.
 const ATTEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of times to recheck a chunk whose pieces moved during verification.
@@ -82,7 +82,7 @@ impl VerifyReport {
     }
 
     /// Counts a piece as unchecked or bad, depending on the error that checking it returned.
-    fn count(&mut self, error: &RpcError) {
+    fn count_failure(&mut self, error: &RpcError) {
         match is_node_error(error.code) {
             true => self.pieces_unasked += 1,
             false => self.pieces_bad += 1,
@@ -145,7 +145,7 @@ impl Client {
         let mut running = JoinSet::new();
         let mut waiting = all_chunks(&manifest);
         loop {
-            while running.len() < PARALLEL
+            while running.len() < CONCURRENT_CHUNKS
                 && let Some((chunk, length)) = waiting.next()
             {
                 let store = self.inner.clone();
@@ -167,7 +167,9 @@ impl Client {
 
 /// Returns the id and length of each chunk of a file, followed by those of its manifest blocks, which are
 /// stored like any other chunk.
-pub(crate) fn all_chunks(manifest: &Manifest) -> impl Iterator<Item = ((ChunkId, Origin), u32)> {
+pub(crate) fn all_chunks(
+    manifest: &Manifest,
+) -> impl Iterator<Item = ((ChunkId, ChunkOrigin), u32)> {
     let chunks = manifest
         .chunks()
         .iter()
@@ -181,7 +183,7 @@ pub(crate) fn all_chunks(manifest: &Manifest) -> impl Iterator<Item = ((ChunkId,
     chunks
         .chain(blocks)
         .zip(0..)
-        .map(move |((chunk, length), number)| ((chunk, Origin { file, number }), length))
+        .map(move |((chunk, length), number)| ((chunk, ChunkOrigin { file, number }), length))
 }
 
 impl ClientInner {
@@ -190,33 +192,35 @@ impl ClientInner {
     async fn verify_chunk(
         self: Arc<Self>,
         pool: PoolId,
-        (chunk, origin): (ChunkId, Origin),
+        (chunk, origin): (ChunkId, ChunkOrigin),
         length: u32,
         deep: bool,
     ) -> Result<VerifyReport, RpcError> {
         let mut view = self.chunk_view(pool, chunk).await?;
         for _ in 0..MAX_MOVES {
-            let seen = self
+            let row_version_before = self
                 .map
                 .topology()
                 .row_of(pool, &chunk)
                 .map(|(_, row)| row.version);
             let report = self
-                .verify_chunk_once(&view, pool, (chunk, origin), length, deep)
+                .verify_chunk_once(&view, pool, chunk, origin, length, deep)
                 .await?;
             if report.is_good() && report.is_complete() {
                 return Ok(report);
             }
 
             self.refresh().await?;
-            let now = self.chunk_view(pool, chunk).await?;
-            if seen == Some(now.row_version) && now.pieces == view.pieces {
+            let current_view = self.chunk_view(pool, chunk).await?;
+            if row_version_before == Some(current_view.row_version)
+                && current_view.pieces == view.pieces
+            {
                 return Ok(report);
             }
-            view = now;
+            view = current_view;
         }
 
-        self.verify_chunk_once(&view, pool, (chunk, origin), length, deep)
+        self.verify_chunk_once(&view, pool, chunk, origin, length, deep)
             .await
     }
 
@@ -224,7 +228,8 @@ impl ClientInner {
         self: &Arc<Self>,
         view: &ChunkView,
         pool: PoolId,
-        (chunk, origin): (ChunkId, Origin),
+        chunk: ChunkId,
+        origin: ChunkOrigin,
         length: u32,
         deep: bool,
     ) -> Result<VerifyReport, RpcError> {
@@ -237,7 +242,7 @@ impl ClientInner {
         let trouble = |node, what: String| VerifyTrouble { chunk, node, what };
         for piece in absent_pieces(&view.pieces) {
             report.pieces_absent += 1;
-            let what = format!("slot {} is {}", piece.slot, state_word(piece.state));
+            let what = format!("slot {} is {}", piece.slot, describe_state(piece.state));
             report
                 .troubles
                 .push(trouble(Some(piece.node.clone()), what));
@@ -263,7 +268,7 @@ impl ClientInner {
                     .unwrap_or_default(),
             );
             if scheme.is_striped() {
-                Wanted {
+                WantedPiece {
                     pool,
                     chunk,
                     slot: Some(slot),
@@ -272,7 +277,7 @@ impl ClientInner {
                     origin,
                 }
             } else {
-                Wanted::copy(pool, (chunk, origin), length)
+                WantedPiece::replica(pool, chunk, origin, length)
             }
         };
         let live = |disk: DiskId| {
@@ -281,15 +286,18 @@ impl ClientInner {
                 .any(|p| p.disk == disk && p.state == PieceState::Live)
         };
 
-        for slot in self.map.places(&topology, row, usize::from(chunk.0[31])) {
+        for slot in self
+            .map
+            .read_targets(&topology, row, usize::from(chunk.0[31]))
+        {
             if live(slot.disk) {
                 match self
-                    .attested(&topology, &slot, pool, (chunk, origin), piece_length)
+                    .verify_attestation(&topology, &slot, pool, chunk, origin, piece_length)
                     .await
                 {
                     Ok(()) => report.pieces_attested += 1,
                     Err(error) => {
-                        report.count(&error);
+                        report.count_failure(&error);
                         report
                             .troubles
                             .push(trouble(Some(slot.target.node.clone()), error.to_string()));
@@ -307,7 +315,7 @@ impl ClientInner {
                     report.pieces_good += 1;
                 }
                 Err(error) if live(slot.disk) => {
-                    report.count(&error);
+                    report.count_failure(&error);
                     report
                         .troubles
                         .push(trouble(Some(slot.target.node.clone()), error.to_string()));
@@ -320,7 +328,7 @@ impl ClientInner {
             self.verify_content(
                 view,
                 scheme,
-                Wanted::copy(pool, (chunk, origin), length),
+                WantedPiece::replica(pool, chunk, origin, length),
                 &mut report,
             )
             .await?;
@@ -334,7 +342,7 @@ impl ClientInner {
         self: &Arc<Self>,
         view: &ChunkView,
         scheme: Scheme,
-        whole: Wanted,
+        whole: WantedPiece,
         report: &mut VerifyReport,
     ) -> Result<(), RpcError> {
         let chunk = whole.chunk;
@@ -359,8 +367,8 @@ impl ClientInner {
         };
 
         let shards = stripe.cut_and_hash(&parts).map_err(RpcError::internal)?;
-        for (slot, (committed, (_, right))) in view.digests.iter().zip(shards).enumerate() {
-            if ![right, UNKNOWN_DIGEST].contains(committed) {
+        for (slot, (committed, (_, expected))) in view.digests.iter().zip(shards).enumerate() {
+            if ![expected, UNKNOWN_DIGEST].contains(committed) {
                 report.pieces_bad += 1;
                 report.troubles.push(trouble(format!(
                     "slot {slot} was encoded wrongly; move the file to another pool"
@@ -372,12 +380,13 @@ impl ClientInner {
 
     /// Requests a signed attestation that a slot's disk holds the piece, and verifies it with the disk's key
     /// from the cluster map.
-    pub(crate) async fn attested(
+    pub(crate) async fn verify_attestation(
         &self,
         topology: &Topology,
         slot: &SlotTarget,
         pool: PoolId,
-        (chunk, origin): (ChunkId, Origin),
+        chunk: ChunkId,
+        origin: ChunkOrigin,
         length: u32,
     ) -> Result<(), RpcError> {
         let nonce = wmall_base::random::bytes();
@@ -389,7 +398,7 @@ impl ClientInner {
             nonce,
         };
         let attest = |pass| {
-            let request = showing(pass, DataRequest::Attest(request.clone()));
+            let request = attach_passes(pass, DataRequest::Attest(request.clone()));
             async move {
                 self.endpoint
                     .call(&slot.target, &request, ATTEST_TIMEOUT)
@@ -415,7 +424,7 @@ impl ClientInner {
         };
 
         let cluster = self.endpoint.peer().cluster;
-        let right =
+        let is_valid =
             signed.attestation == expected && signed.verify(&cluster, &disk.public_key).is_ok();
         let wrong = || {
             RpcError::new(
@@ -423,7 +432,7 @@ impl ClientInner {
                 format!("{} returned an invalid attestation", disk.id),
             )
         };
-        if right { Ok(()) } else { Err(wrong()) }
+        if is_valid { Ok(()) } else { Err(wrong()) }
     }
 
     async fn chunk_view(&self, pool: PoolId, chunk: ChunkId) -> Result<ChunkView, RpcError> {
@@ -455,7 +464,7 @@ fn is_node_error(code: ErrorCode) -> bool {
     code.is_transient() || code == ErrorCode::Denied
 }
 
-fn state_word(state: PieceState) -> &'static str {
+fn describe_state(state: PieceState) -> &'static str {
     match state {
         PieceState::Live => "live",
         PieceState::Suspect => "on an unresponsive node",
@@ -468,7 +477,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_can_not_be_asked_says_nothing_of_its_pieces() {
+    fn node_errors_count_as_unchecked_not_bad() {
         let mut report = VerifyReport::default();
         for code in [
             ErrorCode::Denied,
@@ -476,7 +485,7 @@ mod tests {
             ErrorCode::Unreachable,
             ErrorCode::Busy,
         ] {
-            report.count(&RpcError::new(code, "no"));
+            report.count_failure(&RpcError::new(code, "no"));
         }
         assert_eq!((report.pieces_unasked, report.pieces_bad), (4, 0));
         assert!(report.is_good() && !report.is_complete());
@@ -488,14 +497,14 @@ mod tests {
             ErrorCode::DiskFailed,
             ErrorCode::BadReceipt,
         ] {
-            report.count(&RpcError::new(code, "no"));
+            report.count_failure(&RpcError::new(code, "no"));
         }
         assert_eq!((report.pieces_unasked, report.pieces_bad), (4, 5));
         assert!(!report.is_good());
     }
 
     #[test]
-    fn a_report_says_how_many_troubles_it_leaves_out() {
+    fn report_counts_unlisted_problems() {
         let trouble = VerifyTrouble {
             chunk: ChunkId([0; 32]),
             node: None,
@@ -515,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moving_slot_is_absent_only_if_its_old_disk_lacks_the_piece() {
+    fn moving_slot_is_absent_only_without_live_piece() {
         use PieceState::{Live, Missing, Suspect};
         let pieces = [
             (0, Live),

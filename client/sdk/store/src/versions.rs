@@ -15,7 +15,7 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use crate::error::ClientError;
 use crate::get::Source;
-use crate::store::{Client, needs_versions, unexpected};
+use crate::store::{Client, unexpected, versions_unsupported};
 
 impl Client {
     /// Performs a linearizable read, or returns `None` below feature level 7.
@@ -33,16 +33,17 @@ impl Client {
         wanted: &VersionRef,
         with_parts: bool,
     ) -> Result<FoundVersion, ClientError> {
-        self.inner.need_map().await?;
+        self.inner.ensure_map().await?;
         let inspecting = async { Ok(self.inner.inspect(wanted, with_parts).await) };
-        let (place, found) = tokio::try_join!(self.inner.place(&wanted.bucket), inspecting)?;
+        let (storage, found) =
+            tokio::try_join!(self.inner.bucket_storage(&wanted.bucket), inspecting)?;
         let Ok(FoundVersion::Object(object, mut info)) = found else {
             return Ok(found?);
         };
 
         let (object, keys) = self
             .inner
-            .unseal(place, &wanted.bucket, &wanted.name, *object)
+            .unseal(storage, &wanted.bucket, &wanted.name, *object)
             .await?;
         if let Some(keys) = keys?.filter(|_| !info.properties.parts.is_empty()) {
             info.properties.parts = keys.open(&info.properties.parts)?.into();
@@ -70,7 +71,7 @@ impl Client {
             return Ok((
                 entries
                     .into_iter()
-                    .map(|(entry, etag)| only_version(entry, etag))
+                    .map(|(entry, etag)| null_version_entry(entry, etag))
                     .collect(),
                 more,
             ));
@@ -80,12 +81,15 @@ impl Client {
             VersionKind::Object { etag, .. } => etag.as_deref(),
             _ => None,
         }));
-        let place = self.inner.place_for(&listing.bucket, &etags).await?;
+        let storage = self
+            .inner
+            .bucket_storage_for_etags(&listing.bucket, &etags)
+            .await?;
 
         for entry in &mut entries {
             if let VersionKind::Object { record, etag, .. } = &mut entry.kind {
-                place.correct(&mut record.size);
-                *etag = etag.take().and_then(|etag| place.open_etag(etag));
+                storage.correct_size(&mut record.size);
+                *etag = etag.take().and_then(|etag| storage.open_etag(etag));
             }
         }
         Ok((entries, more))
@@ -101,7 +105,7 @@ impl Client {
             let (None | Some(VersionId::Null), VersionChange::Delete { condition, .. }) =
                 (version.version, change)
             else {
-                return Err(needs_versions().into());
+                return Err(versions_unsupported().into());
             };
             return self
                 .remove(version.bucket, version.name, condition, false)
@@ -123,7 +127,7 @@ impl Client {
     /// Changes a setting of a bucket.
     pub async fn configure(&self, bucket: BucketName, setting: Setting) -> Result<(), ClientError> {
         if !self.inner.supports_versions().await? {
-            return Err(needs_versions().into());
+            return Err(versions_unsupported().into());
         }
         self.administer(UserCommand::Configure(bucket, setting))
             .await
@@ -241,7 +245,7 @@ impl Client {
 }
 
 /// Presents a plain listing entry as the version `null`, for clusters below feature level 7.
-fn only_version(entry: ListEntry, etag: Option<String>) -> VersionEntry {
+fn null_version_entry(entry: ListEntry, etag: Option<String>) -> VersionEntry {
     let (name, kind) = match entry {
         ListEntry::Prefix { prefix } => (prefix, VersionKind::Prefix),
         ListEntry::Object(ObjectEntry { name, record }) => (

@@ -1,4 +1,4 @@
-//! Limits the bytes in flight to or from each data node to what that node has recently transferred in [`TARGET`].
+//! Limits the bytes in flight to or from each data node to what that node has recently transferred in [`WINDOW_DURATION`].
 //!
 //! Concurrent chunks share a link equally. Without the limit, a slow link would deliver none of them for minutes, and a
 //! failure would waste all of them.
@@ -13,7 +13,7 @@ use wmall_transport::Target;
 use wmall_transport::progress::Progress;
 
 /// Time in which a node should be able to transfer a full window.
-const TARGET: Duration = Duration::from_secs(2);
+const WINDOW_DURATION: Duration = Duration::from_secs(2);
 const INITIAL_BYTES: u64 = 8 << 20;
 /// Transfers below this size bypass the window, so they never wait behind large transfers.
 const MIN_BYTES: u64 = 512 << 10;
@@ -21,21 +21,21 @@ const MIN_BYTES: u64 = 512 << 10;
 struct Window {
     /// Admits waiting transfers in order.
     queue: tokio::sync::Mutex<()>,
-    usage: watch::Sender<Usage>,
+    usage: watch::Sender<WindowUsage>,
     progress: Progress,
 }
 
-struct Usage {
+struct WindowUsage {
     in_flight: u64,
     limit: u64,
     /// The bytes of all transfers that have succeeded.
-    done: u64,
+    completed_bytes: u64,
 }
 
 /// Bytes reserved in a window, which are released on drop.
-struct Reserved<'a>(&'a Window, u64);
+struct Reservation<'a>(&'a Window, u64);
 
-impl Drop for Reserved<'_> {
+impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         self.0.usage.send_modify(|usage| usage.in_flight -= self.1);
     }
@@ -44,15 +44,15 @@ impl Drop for Reserved<'_> {
 /// One window per data node, for either uploads or downloads. Bounded by the number of nodes in the
 /// cluster map.
 #[derive(Default)]
-pub(crate) struct Windows(Mutex<HashMap<NodeName, Arc<Window>>>);
+pub(crate) struct TransferWindows(Mutex<HashMap<NodeName, Arc<Window>>>);
 
-impl Windows {
-    fn of(&self, node: &NodeName) -> Arc<Window> {
+impl TransferWindows {
+    fn for_node(&self, node: &NodeName) -> Arc<Window> {
         let new = || {
-            let usage = watch::Sender::new(Usage {
+            let usage = watch::Sender::new(WindowUsage {
                 in_flight: 0,
                 limit: INITIAL_BYTES,
-                done: 0,
+                completed_bytes: 0,
             });
             Arc::new(Window {
                 queue: Default::default(),
@@ -80,31 +80,33 @@ impl Windows {
             return transfer.await;
         }
 
-        let window = self.of(&target.node);
+        let window = self.for_node(&target.node);
         let waiting = async {
             let turn = window.queue.lock().await;
-            let fits =
-                |usage: &Usage| usage.in_flight == 0 || usage.in_flight + bytes <= usage.limit;
+            let fits = |usage: &WindowUsage| {
+                usage.in_flight == 0 || usage.in_flight + bytes <= usage.limit
+            };
             let room = async { drop(window.usage.subscribe().wait_for(fits).await) };
             // Stop waiting if the transfers in flight have stalled, because they are not using the
             // link.
-            let _ = window.progress.timeout(TARGET, room).await;
+            let _ = window.progress.timeout(WINDOW_DURATION, room).await;
             turn
         };
         let turn = window.progress.share(waiting).await;
 
         window.usage.send_modify(|usage| usage.in_flight += bytes);
-        let _reserved = Reserved(&window, bytes);
+        let _reserved = Reservation(&window, bytes);
         drop(turn);
 
         let started = Instant::now();
-        let done_before = window.usage.borrow().done;
+        let done_before = window.usage.borrow().completed_bytes;
         let output = window.progress.track(transfer).await?;
 
         window.usage.send_modify(|usage| {
-            usage.done += bytes;
-            usage.limit = ((usage.done - done_before) as f64
-                * TARGET.div_duration_f64(started.elapsed())) as u64;
+            usage.completed_bytes += bytes;
+            usage.limit = ((usage.completed_bytes - done_before) as f64
+                * WINDOW_DURATION.div_duration_f64(started.elapsed()))
+                as u64;
         });
         Ok(output)
     }
@@ -117,8 +119,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_large_transfer_waits_for_the_window_and_a_small_one_does_not() {
-        let windows = Windows::default();
+    async fn only_large_transfers_wait_for_the_window() {
+        let windows = TransferWindows::default();
         let target = Target::data(
             &"data-1".parse().unwrap(),
             &"10.0.0.1:7500".parse().unwrap(),

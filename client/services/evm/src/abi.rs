@@ -12,18 +12,18 @@ pub(crate) enum Value {
     Dynamic(usize, Vec<u8>),
 }
 
-fn padded(bytes: &[u8]) -> Word {
+fn left_padded(bytes: &[u8]) -> Word {
     let mut word = [0; 32];
     word[32 - bytes.len()..].copy_from_slice(bytes);
     word
 }
 
 pub(crate) fn uint(number: impl Into<u128>) -> Value {
-    Value::Word(padded(&number.into().to_be_bytes()))
+    Value::Word(left_padded(&number.into().to_be_bytes()))
 }
 
 pub(crate) fn address(address: EvmAddress) -> Value {
-    Value::Word(padded(&address.0))
+    Value::Word(left_padded(&address.0))
 }
 
 pub(crate) fn bytes(bytes: Vec<u8>) -> Value {
@@ -37,8 +37,8 @@ pub(crate) fn encode(values: &[Value]) -> Vec<u8> {
         match value {
             Value::Word(word) => head.extend(word),
             Value::Dynamic(length, content) => {
-                head.extend(padded(&(32 * values.len() + tail.len()).to_be_bytes()));
-                tail.extend(padded(&length.to_be_bytes()).iter().chain(content));
+                head.extend(left_padded(&(32 * values.len() + tail.len()).to_be_bytes()));
+                tail.extend(left_padded(&length.to_be_bytes()).iter().chain(content));
                 tail.resize(tail.len().next_multiple_of(32), 0);
             }
         }

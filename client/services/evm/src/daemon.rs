@@ -61,13 +61,13 @@ pub struct Daemon {
 }
 
 #[derive(Clone)]
-struct Health {
+struct DaemonHealth {
     role: Role,
     /// The problems in the last pass of each task, or why that pass failed.
     tasks: watch::Sender<BTreeMap<&'static str, Result<Vec<String>, String>>>,
 }
 
-impl Ops for Health {
+impl Ops for DaemonHealth {
     fn role(&self) -> &'static str {
         self.role.name()
     }
@@ -129,9 +129,9 @@ impl Daemon {
 
     /// Runs `pass` forever, and records each outcome in `health`. Logs an outcome only when it
     /// changes.
-    async fn repeat(
+    async fn run_task_loop(
         &self,
-        health: &Health,
+        health: &DaemonHealth,
         task: &'static str,
         mut pass: impl AsyncFnMut(&mut Problems) -> Result<()>,
     ) {
@@ -175,7 +175,7 @@ impl Daemon {
             "A gateway's deposits and payouts that are not final on both chains.",
         )?;
 
-        let health = Health {
+        let health = DaemonHealth {
             role,
             tasks: watch::Sender::default(),
         };
@@ -193,7 +193,7 @@ impl Daemon {
             ),
         );
         let mut saved = queue.clone();
-        let working = self.repeat(&health, role.name(), async |problems| {
+        let working = self.run_task_loop(&health, role.name(), async |problems| {
             let block = match role {
                 Role::Signer => self.signer().pass(problems).await,
                 Role::Gateway => {
@@ -210,7 +210,7 @@ impl Daemon {
             );
             if queue != saved
                 && problems
-                    .note("cannot write queue.json", queue.save(directory))
+                    .ok_or_record("cannot write queue.json", queue.save(directory))
                     .is_some()
             {
                 saved = queue.clone();
@@ -226,7 +226,7 @@ impl Daemon {
                         .await
                         .map(|done| problems.0 = done.problems)
                 };
-                self.repeat(&health, "relay", pass).await;
+                self.run_task_loop(&health, "relay", pass).await;
             }
         };
 
@@ -246,7 +246,7 @@ impl Daemon {
     }
 
     /// Tells the ledger whether the daemon is healthy, for `wmall health`.
-    async fn report(&self, health: &Health) {
+    async fn report(&self, health: &DaemonHealth) {
         let _ = health
             .tasks
             .subscribe()
@@ -264,6 +264,6 @@ impl Daemon {
             }
             Ok(())
         };
-        self.repeat(health, "report", pass).await;
+        self.run_task_loop(health, "report", pass).await;
     }
 }

@@ -148,7 +148,11 @@ impl Problems {
     }
 
     /// Returns the value of `result`, or records its error as a problem of `item`.
-    pub(crate) fn note<T>(&mut self, item: impl std::fmt::Display, result: Result<T>) -> Option<T> {
+    pub(crate) fn ok_or_record<T>(
+        &mut self,
+        item: impl std::fmt::Display,
+        result: Result<T>,
+    ) -> Option<T> {
         result
             .map_err(|why| self.add(format!("{item}: {why}")))
             .ok()

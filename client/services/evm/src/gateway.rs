@@ -12,15 +12,15 @@ use wmall_client::ChainClient;
 use wmall_ledger::{Position, Table, is_reserved};
 
 use crate::error::{EvmError, Problems, Result, Revert, invalid};
-use crate::ledger::{find, not_found, submit, vault_of};
+use crate::ledger::{not_found, query_work, submit, vault_of};
 use crate::node::{At, Block};
 use crate::queue::{Cursor, Queue};
 use crate::vault::{VaultContract, pay_call, payout_id};
 use crate::wallet::Wallet;
 
 /// Maximum number of withdrawals that one pass pays, so that deposits are not starved.
-const MAX_PAID: usize = 16;
-const MAX_LISTED: usize = 2048;
+const MAX_WITHDRAWALS_PER_PASS: usize = 16;
+const MAX_LISTED_WITHDRAWALS: usize = 2048;
 /// Maximum number of unfinalized deposits that are subtracted from the vault's balance in the
 /// solvency check.
 const MAX_UNCREDITED: usize = 64;
@@ -43,7 +43,7 @@ enum PayoutDecision {
 }
 
 /// Whether an error concerns one payment, and not the node or the key.
-fn is_individual(error: &EvmError) -> bool {
+fn is_payment_specific(error: &EvmError) -> bool {
     matches!(
         error,
         EvmError::Reverted(_) | EvmError::Failed(_) | EvmError::Rejected(_)
@@ -76,19 +76,22 @@ impl<'a> Gateway<'a> {
         lost_payouts: u64,
         problems: &mut Problems,
     ) -> Result<u64> {
-        problems.note("finalized EVM blocks", self.finalized.check_recent());
+        problems.ok_or_record("finalized EVM blocks", self.finalized.check_recent());
 
         let final_deposits = self.contract.status(At::Finalized).await?.deposits;
         for number in queue.deposits.advance(final_deposits) {
             if problems
-                .note(format!("deposit {number}"), self.credit(number).await)
+                .ok_or_record(
+                    format!("deposit {number}"),
+                    self.credit_deposit(number).await,
+                )
                 .is_some()
             {
                 queue.deposits.open.remove(&number);
             }
         }
 
-        let paid = self.contract.payouts().await?;
+        let paid = self.contract.payout_count().await?;
         let burnt = self
             .chain
             .latest_entry(&PAYOUT_COUNTS, &self.vault.member)
@@ -109,7 +112,7 @@ impl<'a> Gateway<'a> {
         if unexplained > lost_payouts {
             problems.add(format!("withdrawals are stopped: the ledger lacks {unexplained} of the vault's payouts; see `lost_payouts`"));
         } else if queue.payouts.has_room() && queue.payouts.next >= burnt {
-            self.take_withdrawals(owed, problems).await?;
+            self.process_withdrawals(owed, problems).await?;
         }
 
         let balance = self.backing(final_deposits).await?;
@@ -141,7 +144,7 @@ impl<'a> Gateway<'a> {
     }
 
     /// Mints the POINT for a finalized deposit. The reference makes this idempotent.
-    async fn credit(&self, number: u64) -> Result<()> {
+    async fn credit_deposit(&self, number: u64) -> Result<()> {
         let (to, units) = self.contract.deposited(number, At::Finalized).await?;
         if is_reserved(&to) {
             tracing::warn!(number, "a deposit names no account, and stays in the vault");
@@ -190,7 +193,7 @@ impl<'a> Gateway<'a> {
         let mut owed = 0;
         cursor.next = cursor.next.max(self.vault.first_payout);
         for number in cursor.advance(burnt) {
-            let payout = self.proven(&PAYOUTS, number).await?;
+            let payout = self.proven_withdrawal(&PAYOUTS, number).await?;
             let payout = payout.ok_or_else(|| not_found("no validator proves a queued payout"))?;
             let id = payout_id(&payout.holder, payout.units, &payout.reference);
             let is_final = self.contract.is_paid(id, At::Finalized).await?;
@@ -203,7 +206,7 @@ impl<'a> Gateway<'a> {
 
             match self.pay(payout.id, pay_call(id, to, payout.units)).await {
                 Ok(()) => {}
-                Err(why) if is_individual(&why) => {
+                Err(why) if is_payment_specific(&why) => {
                     owed += payout.units;
                     problems.add(format!(
                         "payout 0x{id} of {} units to {to} is burnt but unpaid: {why}",
@@ -216,7 +219,7 @@ impl<'a> Gateway<'a> {
         Ok(owed)
     }
 
-    async fn proven(
+    async fn proven_withdrawal(
         &self,
         table: &Table<Position, Withdrawal>,
         number: u64,
@@ -232,9 +235,9 @@ impl<'a> Gateway<'a> {
 
     async fn open_withdrawals(&self) -> Result<Vec<Withdrawal>> {
         let mut all = Vec::<Withdrawal>::new();
-        while all.len() < MAX_LISTED {
+        while all.len() < MAX_LISTED_WITHDRAWALS {
             let from = all.last().map_or(0, |last| last.id.saturating_add(1));
-            let page: Vec<Withdrawal> = find(
+            let page: Vec<Withdrawal> = query_work(
                 self.chain,
                 queries::Withdrawals {
                     gateway: self.vault.gateway,
@@ -251,7 +254,7 @@ impl<'a> Gateway<'a> {
         Ok(all)
     }
 
-    async fn take_withdrawals(&self, owed: u64, problems: &mut Problems) -> Result<()> {
+    async fn process_withdrawals(&self, owed: u64, problems: &mut Problems) -> Result<()> {
         let frozen: Option<Vec<wmall_ledger::AccountId>> =
             self.chain.query_if_known(queries::FrozenMembers {}).await?;
         let mut open = self.open_withdrawals().await?;
@@ -268,12 +271,13 @@ impl<'a> Gateway<'a> {
         for listed in open {
             // The list can be ahead of the proofs or behind them, so skip a withdrawal without a
             // proof. The ledger's health report shows withdrawals that stay open.
-            let Ok(Some(withdrawal)) = self.proven(&WITHDRAWALS, listed.id).await else {
+            let Ok(Some(withdrawal)) = self.proven_withdrawal(&WITHDRAWALS, listed.id).await else {
                 continue;
             };
             let id = withdrawal.id;
             let decision = self.decide_payout(&withdrawal, owed).await;
-            let Some(decision) = problems.note(format!("withdrawal {id} waits"), decision) else {
+            let Some(decision) = problems.ok_or_record(format!("withdrawal {id} waits"), decision)
+            else {
                 continue;
             };
 
@@ -291,7 +295,7 @@ impl<'a> Gateway<'a> {
                     paid += 1;
                 }
             }
-            if paid == MAX_PAID {
+            if paid == MAX_WITHDRAWALS_PER_PASS {
                 break;
             }
         }

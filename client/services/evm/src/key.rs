@@ -10,7 +10,7 @@ use wmall_chain_runtime::evm::{EvmAddress, keccak};
 use crate::abi::to_address;
 use crate::error::{EvmError, Result, invalid};
 
-const HEAD: &str = "wmall evm secret key 1";
+const KEY_FILE_HEADER: &str = "wmall evm secret key 1";
 /// Solidity adds this to the recovery id.
 pub(crate) const RECOVERY_OFFSET: u8 = 27;
 
@@ -52,12 +52,12 @@ impl EvmKey {
     pub fn load(file: &Path) -> Result<Self> {
         let why =
             "this is not an EVM key file; `wmall evm key import` creates one from a wallet's key";
-        Self::of(read_secret(file, HEAD, why).map_err(invalid)?)
+        Self::of(read_secret(file, KEY_FILE_HEADER, why).map_err(invalid)?)
     }
 
     /// Writes the key to a new file with mode 0600.
     pub fn save(&self, file: &Path) -> Result<()> {
-        write_secret(file, HEAD, self.0.to_bytes().into()).map_err(invalid)
+        write_secret(file, KEY_FILE_HEADER, self.0.to_bytes().into()).map_err(invalid)
     }
 
     /// Returns the key's account.
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_canonical_form_of_a_signature_counts() {
+    fn recovery_accepts_only_canonical_signatures() {
         let key: EvmKey = format!("0x{:064x}\r\n", 1).parse().unwrap();
         assert_eq!(
             key.address().to_string(),

@@ -47,7 +47,10 @@ pub async fn vault_of(chain: &ChainClient, gateway: &AccountId) -> Result<Vault>
 
 /// Runs a query. One call in four goes to a random validator, so that the nearest validator cannot
 /// hide work for long.
-pub(crate) async fn find<Q: TypedQuery>(chain: &ChainClient, query: Q) -> Result<Q::Response> {
+pub(crate) async fn query_work<Q: TypedQuery>(
+    chain: &ChainClient,
+    query: Q,
+) -> Result<Q::Response> {
     let query = query.into_json();
     let [index] = wmall_runtime::random::bytes().map(usize::from);
     let at_random = async {
@@ -73,7 +76,7 @@ pub(crate) async fn find<Q: TypedQuery>(chain: &ChainClient, query: Q) -> Result
 }
 
 pub(crate) async fn votes(chain: &ChainClient, matter: Matter) -> Result<Vec<Vote>> {
-    find(chain, queries::EvmVotes { matter }).await
+    query_work(chain, queries::EvmVotes { matter }).await
 }
 
 pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransfer>> {
@@ -82,7 +85,7 @@ pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransf
         let from = all
             .last()
             .map_or(0, |last| last.transfer.number.saturating_add(1));
-        all.extend(find(chain, queries::EvmTransfers { from }).await?);
+        all.extend(query_work(chain, queries::EvmTransfers { from }).await?);
         if all.len() != pages * MAX_ATTESTATIONS {
             break;
         }

@@ -27,7 +27,7 @@ pub enum Message<'a> {
     Resume { committee: u64, pause: u64 },
 }
 
-fn text(text: &str) -> Value {
+fn string_hash(text: &str) -> Value {
     Word(keccak(text.as_bytes()))
 }
 
@@ -53,7 +53,7 @@ impl Message<'_> {
                 committee,
                 transfer,
             } => encode(&[
-                text(
+                string_hash(
                     "Mint(bytes32 ledger,uint64 committee,bytes32 id,address to,uint64 units,uint64 deadline)",
                 ),
                 Word(ledger),
@@ -67,7 +67,7 @@ impl Message<'_> {
                 mandate,
                 deadline_s,
             } => encode(&[
-                text(
+                string_hash(
                     "Handover(bytes32 ledger,uint64 committee,address[] signers,uint64 dailyLimit,uint64 minimum,uint64 deadline)",
                 ),
                 Word(ledger),
@@ -78,7 +78,7 @@ impl Message<'_> {
                 uint(deadline_s),
             ]),
             Self::Resume { committee, pause } => encode(&[
-                text("Resume(bytes32 ledger,uint64 committee,uint64 pause)"),
+                string_hash("Resume(bytes32 ledger,uint64 committee,uint64 pause)"),
                 Word(ledger),
                 uint(committee),
                 uint(pause),
@@ -89,11 +89,11 @@ impl Message<'_> {
     /// Returns the digest to sign, which binds both chains and the contract.
     pub fn digest(self, ledger: [u8; 32], token: &Token) -> [u8; 32] {
         let domain = encode(&[
-            text(
+            string_hash(
                 "EIP712Domain(string name,string version,uint256 chainId,address verifyingContract)",
             ),
-            text("WMALL"),
-            text("1"),
+            string_hash("WMALL"),
+            string_hash("1"),
             uint(token.evm_chain),
             address(token.address),
         ]);

@@ -58,12 +58,12 @@ pub struct Mined {
 
 impl Mined {
     /// Returns the first argument of a contract's first event with this signature.
-    pub(crate) fn number_in(&self, contract: EvmAddress, event: &str) -> Option<u64> {
+    pub(crate) fn first_event_argument(&self, contract: EvmAddress, event: &str) -> Option<u64> {
         let is_event = |log: &&Value| {
-            address_in(&log["address"]) == Some(contract)
-                && word(&log["topics"][0]).ok() == Some(keccak(event.as_bytes()))
+            parse_address(&log["address"]) == Some(contract)
+                && parse_word(&log["topics"][0]).ok() == Some(keccak(event.as_bytes()))
         };
-        word(&self.logs.as_array()?.iter().find(is_event)?["topics"][1])
+        parse_word(&self.logs.as_array()?.iter().find(is_event)?["topics"][1])
             .ok()
             .map(to_number)
     }
@@ -84,20 +84,20 @@ fn digits(value: &Value) -> Result<&str> {
         .ok_or_else(malformed)
 }
 
-fn data(value: &Value) -> Result<Vec<u8>> {
+fn parse_bytes(value: &Value) -> Result<Vec<u8>> {
     HEX.decode(digits(value)?.as_bytes())
         .map_err(|_| malformed())
 }
 
-fn word(value: &Value) -> Result<Word> {
-    data(value)?.try_into().map_err(|_| malformed())
+fn parse_word(value: &Value) -> Result<Word> {
+    parse_bytes(value)?.try_into().map_err(|_| malformed())
 }
 
-fn address_in(value: &Value) -> Option<EvmAddress> {
+fn parse_address(value: &Value) -> Option<EvmAddress> {
     value.as_str()?.parse().ok()
 }
 
-fn quantity<T: TryFrom<u128>>(value: &Value) -> Result<T> {
+fn parse_quantity<T: TryFrom<u128>>(value: &Value) -> Result<T> {
     u128::from_str_radix(digits(value)?, 16)
         .ok()
         .and_then(|number| number.try_into().ok())
@@ -163,7 +163,7 @@ impl Node {
 
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
         let error = &body["error"];
-        match (error["code"].as_i64(), data(&error["data"])) {
+        match (error["code"].as_i64(), parse_bytes(&error["data"])) {
             (Some(_), Ok(data)) if !data.is_empty() => Err(EvmError::Reverted(Revert::of(&data))),
             (Some(REVERTED), _) => Err(EvmError::Reverted(Revert::Other)),
             (Some(_), _) => Err(EvmError::Rejected(format!(
@@ -176,13 +176,17 @@ impl Node {
         }
     }
 
-    pub(crate) async fn number<T: TryFrom<u128>>(&self, method: &str, params: Value) -> Result<T> {
-        quantity(&self.request(method, params).await?)
+    pub(crate) async fn request_quantity<T: TryFrom<u128>>(
+        &self,
+        method: &str,
+        params: Value,
+    ) -> Result<T> {
+        parse_quantity(&self.request(method, params).await?)
     }
 
     /// Returns the id of the node's chain.
     pub async fn chain_id(&self) -> Result<u64> {
-        self.number("eth_chainId", json!([])).await
+        self.request_quantity("eth_chainId", json!([])).await
     }
 
     pub(crate) async fn check_chain(&self, expected: u64) -> Result<()> {
@@ -200,10 +204,10 @@ impl Node {
             .request("eth_getBlockByNumber", json!([tag, false]))
             .await?;
         Ok(Block {
-            at: At::Hash(word(&block["hash"])?),
-            number: quantity(&block["number"])?,
-            time_s: quantity(&block["timestamp"])?,
-            base_fee: quantity::<u64>(&block["baseFeePerGas"])?.into(),
+            at: At::Hash(parse_word(&block["hash"])?),
+            number: parse_quantity(&block["number"])?,
+            time_s: parse_quantity(&block["timestamp"])?,
+            base_fee: parse_quantity::<u64>(&block["baseFeePerGas"])?.into(),
         })
     }
 
@@ -246,7 +250,7 @@ impl Node {
             At::Finalized => json!("finalized"),
             At::Hash(hash) => json!({ "blockHash": hex(&hash), "requireCanonical": true }),
         };
-        words(&data(
+        words(&parse_bytes(
             &self
                 .request(
                     "eth_call",
@@ -265,21 +269,21 @@ impl Node {
         if receipt.is_null() {
             return Ok(None);
         }
-        if quantity::<u8>(&receipt["status"])? != 1 {
+        if parse_quantity::<u8>(&receipt["status"])? != 1 {
             return Err(EvmError::Failed(hash));
         }
 
         Ok(Some(Mined {
             hash,
-            block: quantity(&receipt["blockNumber"])?,
-            gas: quantity(&receipt["gasUsed"])?,
-            created: address_in(&receipt["contractAddress"]),
+            block: parse_quantity(&receipt["blockNumber"])?,
+            gas: parse_quantity(&receipt["gasUsed"])?,
+            created: parse_address(&receipt["contractAddress"]),
             logs: receipt["logs"].clone(),
         }))
     }
 
     pub(crate) async fn input_of(&self, hash: Hex) -> Result<Vec<u8>> {
-        data(
+        parse_bytes(
             &self
                 .request("eth_getTransactionByHash", json!([hex(&hash.0)]))
                 .await?["input"],

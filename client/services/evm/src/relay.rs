@@ -69,13 +69,13 @@ pub async fn relay(
         .filter(|_| only.is_none() && wmall_runtime::clock::now_ms() / 1000 < deadline_s)
     {
         let votes = votes(chain, Matter::Handover).await?;
-        if let [Some(old), Some(new)] = [mandate, next].map(|of| {
+        if let [Some(old), Some(new)] = [mandate, next].map(|signing_mandate| {
             certificate(
                 &digest(Message::Handover {
                     mandate: next,
                     deadline_s,
                 }),
-                of,
+                signing_mandate,
                 &votes,
             )
         }) {

@@ -28,7 +28,7 @@ pub struct Signer<'a> {
 }
 
 /// Both chains, as one pass sees them.
-struct View<'a> {
+struct BridgeSnapshot<'a> {
     bridge: Bridge,
     token: TokenContract<'a>,
     block: Block,
@@ -76,9 +76,9 @@ impl Signer<'_> {
 
     /// Endorses the handover to the next committee, or attests that the token has installed that
     /// committee.
-    async fn succession(
+    async fn attest_handover(
         &self,
-        View { bridge, status, .. }: &View<'_>,
+        BridgeSnapshot { bridge, status, .. }: &BridgeSnapshot<'_>,
         own: &Mandate,
     ) -> Result<()> {
         let Some(next) = &bridge.next else {
@@ -128,14 +128,14 @@ impl Signer<'_> {
     }
 
     /// Attests that each open transfer is minted or expired, or else approves it.
-    async fn transfers(
+    async fn attest_transfers(
         &self,
-        View {
+        BridgeSnapshot {
             bridge,
             token,
             block,
             ..
-        }: &View<'_>,
+        }: &BridgeSnapshot<'_>,
         mandate: &Mandate,
     ) -> Result<()> {
         let mut all = Vec::new();
@@ -186,7 +186,7 @@ impl Signer<'_> {
         self.attest(all).await
     }
 
-    async fn burns(&self, view: &View<'_>, mandate: &Mandate) -> Result<()> {
+    async fn attest_burns(&self, view: &BridgeSnapshot<'_>, mandate: &Mandate) -> Result<()> {
         let mut all = Vec::new();
         for number in (view.bridge.next_burn..view.status.burns).take(MAX_ATTESTATIONS) {
             let (to, units) = view.token.burnt(number, view.block.at).await?;
@@ -203,16 +203,16 @@ impl Signer<'_> {
 
     async fn diagnose(
         &self,
-        View {
+        BridgeSnapshot {
             bridge,
             token,
             block,
             ..
-        }: &View<'_>,
+        }: &BridgeSnapshot<'_>,
         problems: &mut Problems,
     ) -> Result<()> {
-        problems.note("finalized EVM blocks", block.check_recent());
-        problems.note(
+        problems.ok_or_record("finalized EVM blocks", block.check_recent());
+        problems.ok_or_record(
             "this signer cannot pause the token",
             self.wallet.check_funds(PAUSE_GAS * block.base_fee).await,
         );
@@ -250,7 +250,7 @@ impl Signer<'_> {
         let block = self.wallet.node.block("finalized").await?;
         let bridge = bridge(self.chain).await?;
         let token = TokenContract::open(&self.wallet.node, &bridge.token).await?;
-        let view = View {
+        let view = BridgeSnapshot {
             status: token.status(block.at).await?,
             bridge,
             token,
@@ -263,15 +263,15 @@ impl Signer<'_> {
             .find(|mandate| mandate.has(&self.key.account()));
         let own = own.ok_or_else(|| invalid("this signer's account is not on the committee"))?;
 
-        problems.note("the next committee", self.succession(&view, own).await);
+        problems.ok_or_record("the next committee", self.attest_handover(&view, own).await);
         if let unbacked @ 1.. = view.status.unbacked(&view.bridge) {
             let amount = show_trimmed(unbacked, WMALL_DECIMALS);
             problems.add(format!(
                 "the token has minted {amount} WMALL more than the ledger has locked; transfers are stopped"
             ));
         } else if view.bridge.open_mandate() == Some(own) {
-            problems.note("transfers", self.transfers(&view, own).await);
-            problems.note("burns", self.burns(&view, own).await);
+            problems.ok_or_record("transfers", self.attest_transfers(&view, own).await);
+            problems.ok_or_record("burns", self.attest_burns(&view, own).await);
         }
 
         self.diagnose(&view, problems)

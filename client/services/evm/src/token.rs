@@ -55,7 +55,7 @@ fn signers(mandate: &Mandate) -> Value {
     Value::Dynamic(mandate.signers.len(), signer_words(mandate))
 }
 
-fn creation(ledger: [u8; 32], mandate: &Mandate) -> Vec<u8> {
+fn creation_code(ledger: [u8; 32], mandate: &Mandate) -> Vec<u8> {
     let arguments = encode(&[
         Word(ledger),
         signers(mandate),
@@ -81,7 +81,10 @@ impl<'a> TokenContract<'a> {
     /// Creates a token with its first committee, and returns the transaction hash for
     /// [`Self::deployed`].
     pub async fn deploy(wallet: &Wallet, ledger: [u8; 32], mandate: &Mandate) -> Result<Hex> {
-        Ok(wallet.send(None, creation(ledger, mandate)).await?.hash)
+        Ok(wallet
+            .send(None, creation_code(ledger, mandate))
+            .await?
+            .hash)
     }
 
     /// Returns the token that a transaction created, after checking that the transaction used this
@@ -98,7 +101,7 @@ impl<'a> TokenContract<'a> {
             .await?
             .and_then(|mined| mined.created)
             .ok_or(EvmError::NoContract)?;
-        if node.input_of(hash).await? != creation(ledger, mandate) {
+        if node.input_of(hash).await? != creation_code(ledger, mandate) {
             return Err(invalid(
                 "the token was deployed with other code, signers or limits, or for another ledger",
             ));
@@ -149,7 +152,7 @@ impl<'a> TokenContract<'a> {
 
     /// Returns the number of a transaction's burn. It can change until the block is final.
     pub fn burn_in(&self, mined: &Mined) -> Option<u64> {
-        mined.number_in(self.address, "Burnt(uint256,bytes32,uint64)")
+        mined.first_event_argument(self.address, "Burnt(uint256,bytes32,uint64)")
     }
 
     async fn send(&self, wallet: &Wallet, function: &str, arguments: &[Value]) -> Result<Mined> {

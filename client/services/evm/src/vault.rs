@@ -202,7 +202,7 @@ impl<'a> VaultContract<'a> {
             != [[0; 32]])
     }
 
-    pub(crate) async fn payouts(&self) -> Result<u64> {
+    pub(crate) async fn payout_count(&self) -> Result<u64> {
         self.node
             .view(self.address, call("payouts()", &[]), At::Latest)
             .await
@@ -220,7 +220,7 @@ impl<'a> VaultContract<'a> {
 
     /// Returns the number of a transaction's deposit. It can change until the block is final.
     pub fn deposit_in(&self, mined: &Mined) -> Option<u64> {
-        mined.number_in(self.address, "Deposited(uint256,bytes32,uint64)")
+        mined.first_event_argument(self.address, "Deposited(uint256,bytes32,uint64)")
     }
 
     /// Approves and deposits the wallet's coins, to buy `units` of POINT for the ledger account

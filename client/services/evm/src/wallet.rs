@@ -13,7 +13,7 @@ use crate::key::{EvmKey, RECOVERY_OFFSET};
 use crate::node::{Mined, Node, hex};
 
 const GWEI: u128 = 1_000_000_000;
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A key that sends transactions.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub struct Wallet {
     pub replaces_pending: bool,
 }
 
-pub(crate) struct Draft {
+pub(crate) struct UnsignedTransaction {
     chain: u64,
     nonce: u64,
     tip: u128,
@@ -44,7 +44,7 @@ pub(crate) struct Draft {
     data: Vec<u8>,
 }
 
-impl Draft {
+impl UnsignedTransaction {
     fn signed(&self, key: &EvmKey) -> Vec<u8> {
         let to = self.to.as_ref().map_or(&[][..], |to| &to.0);
         let no_accesses = Vec::<u64>::new();
@@ -100,13 +100,13 @@ impl Wallet {
         }
     }
 
-    fn cap(&self) -> u128 {
+    fn fee_cap_wei(&self) -> u128 {
         u128::from(self.max_fee_gwei) * GWEI
     }
 
     async fn nonce(&self, tag: &str) -> Result<u64> {
         self.node
-            .number("eth_getTransactionCount", json!([self.key.address(), tag]))
+            .request_quantity("eth_getTransactionCount", json!([self.key.address(), tag]))
             .await
     }
 
@@ -114,7 +114,7 @@ impl Wallet {
     pub(crate) async fn check_funds(&self, wei: u128) -> Result<()> {
         let balance: u128 = self
             .node
-            .number("eth_getBalance", json!([self.key.address(), "latest"]))
+            .request_quantity("eth_getBalance", json!([self.key.address(), "latest"]))
             .await?;
         if balance < wei {
             Err(EvmError::NoGas(self.key.address()))
@@ -124,7 +124,11 @@ impl Wallet {
     }
 
     /// Checks that a transaction would succeed now, and that the key can pay for it.
-    pub(crate) async fn draft(&self, to: Option<EvmAddress>, data: Vec<u8>) -> Result<Draft> {
+    pub(crate) async fn draft(
+        &self,
+        to: Option<EvmAddress>,
+        data: Vec<u8>,
+    ) -> Result<UnsignedTransaction> {
         let nonce = self
             .nonce(if self.replaces_pending {
                 "latest"
@@ -133,24 +137,30 @@ impl Wallet {
             })
             .await?;
         let call = json!([{ "from": self.key.address(), "to": to, "data": hex(&data) }, "latest"]);
-        let gas = u64::from(self.node.number::<u32>("eth_estimateGas", call).await?) * 5 / 4;
+        let gas = u64::from(
+            self.node
+                .request_quantity::<u32>("eth_estimateGas", call)
+                .await?,
+        ) * 5
+            / 4;
 
         let base_fee = self.node.block("latest").await?.base_fee;
-        if base_fee > self.cap() {
+        if base_fee > self.fee_cap_wei() {
             return Err(EvmError::TooExpensive(base_fee / GWEI));
         }
 
-        let tip = self.cap().min(
+        let tip = self.fee_cap_wei().min(
             self.node
-                .number("eth_maxPriorityFeePerGas", json!([]))
+                .request_quantity("eth_maxPriorityFeePerGas", json!([]))
                 .await?,
         );
         // Add at most half of the gap between the base fee and the cap, to leave room for
         // replacements.
-        let max_fee = (base_fee + base_fee.min((self.cap() - base_fee) / 2) + tip).min(self.cap());
+        let max_fee = (base_fee + base_fee.min((self.fee_cap_wei() - base_fee) / 2) + tip)
+            .min(self.fee_cap_wei());
         self.check_funds(max_fee * u128::from(gas)).await?;
 
-        Ok(Draft {
+        Ok(UnsignedTransaction {
             chain: self.node.chain_id().await?,
             nonce,
             tip,
@@ -163,9 +173,9 @@ impl Wallet {
 
     /// Raises the fees for a replacement. Nodes require both fees to rise by 10%, so this returns
     /// false if the cap leaves no room for that.
-    async fn raise(&self, draft: &mut Draft) -> bool {
+    async fn raise_fees(&self, draft: &mut UnsignedTransaction) -> bool {
         let raised = |fee: u128| fee + fee / 4 + 1;
-        if draft.max_fee + draft.max_fee / 10 >= self.cap() {
+        if draft.max_fee + draft.max_fee / 10 >= self.fee_cap_wei() {
             return false;
         }
 
@@ -174,10 +184,10 @@ impl Wallet {
             .block("latest")
             .await
             .map_or(0, |block| block.base_fee);
-        draft.tip = raised(draft.tip).min(self.cap());
+        draft.tip = raised(draft.tip).min(self.fee_cap_wei());
         draft.max_fee = raised(draft.max_fee)
             .max(2 * base_fee + draft.tip)
-            .min(self.cap());
+            .min(self.fee_cap_wei());
         true
     }
 
@@ -215,7 +225,7 @@ impl Wallet {
                     let is_outbid = self.replaces_pending
                         && (self.nonce("latest").await?..self.nonce("pending").await?)
                             .contains(&nonce);
-                    if is_outbid && self.raise(&mut draft).await {
+                    if is_outbid && self.raise_fees(&mut draft).await {
                         continue;
                     }
                     return Err(rejected);
@@ -235,11 +245,11 @@ impl Wallet {
                     Err(failed @ EvmError::Failed(_)) => return Err(failed),
                     Ok(NonceUse::UsedByUnknown) if self.replaces_pending => return Err(in_doubt),
                     _ if started.elapsed() > self.timeout => return Err(in_doubt),
-                    _ => tokio::time::sleep(POLL).await,
+                    _ => tokio::time::sleep(POLL_INTERVAL).await,
                 }
             }
 
-            self.raise(&mut draft).await;
+            self.raise_fees(&mut draft).await;
         }
     }
 }

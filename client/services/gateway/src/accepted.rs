@@ -6,53 +6,54 @@
 use http::{HeaderMap, Uri};
 use s3s::{S3Result, s3_error};
 
-use crate::guard::UNSUPPORTED;
+use crate::guard::UNSUPPORTED_HEADERS;
 use crate::query::Query;
 
 /// A list of names separated by spaces. A trailing `*` matches any suffix. Headers are listed
 /// without `x-amz-`.
-type Names = &'static str;
+type NameList = &'static str;
 
 /// Headers that sign, frame or check a request, or that have no effect.
-const COMMON: Names = "api-version checksum-* content-sha256 date decoded-content-length request-payer \
+const COMMON_HEADERS: NameList = "api-version checksum-* content-sha256 date decoded-content-length request-payer \
                        sdk-checksum-algorithm security-token te trailer user-agent";
 /// Headers of a new object. Some clients repeat them in other requests, where they have no effect.
-const OBJECT: Names = "acl meta-* storage-class tagging";
-const LOCK: Names = "object-lock-legal-hold object-lock-mode object-lock-retain-until-date";
-const BYPASS: Names = "bypass-governance-retention";
-const COPY: Names = "copy-source copy-source-if-match copy-source-if-none-match copy-source-if-modified-since \
+const OBJECT_HEADERS: NameList = "acl meta-* storage-class tagging";
+const LOCK_HEADERS: NameList =
+    "object-lock-legal-hold object-lock-mode object-lock-retain-until-date";
+const BYPASS_HEADER: NameList = "bypass-governance-retention";
+const COPY_HEADERS: NameList = "copy-source copy-source-if-match copy-source-if-none-match copy-source-if-modified-since \
                      copy-source-if-unmodified-since metadata-directive object-annotation-directive \
                      tagging-directive";
-const LISTING: Names = "continuation-token delimiter encoding-type fetch-owner key-marker list-type marker max-keys \
+const LISTING_PARAMETERS: NameList = "continuation-token delimiter encoding-type fetch-owner key-marker list-type marker max-keys \
                         max-uploads prefix start-after upload-id-marker uploads version-id-marker versions";
 /// Standard headers that would restrict a change, but are not implemented.
 const RESTRICTIONS: [&str; 2] = ["content-range", "if-unmodified-since"];
 
 /// Returns an operation's own parameters and headers.
-fn accepted(operation: &str) -> (Names, &'static [Names]) {
+fn accepted(operation: &str) -> (NameList, &'static [NameList]) {
     match operation {
         "CreateBucket" => ("", &["bucket-object-lock-enabled object-ownership"]),
         "ListBuckets" => ("bucket-region continuation-token max-buckets prefix", &[]),
         "GetBucketLocation" => ("location", &[]),
         "GetObject" => ("manifest partNumber proof response-* versionId", &[]),
-        "PutObject" => ("", &[LOCK]),
-        "CopyObject" => ("", &[COPY, LOCK]),
+        "PutObject" => ("", &[LOCK_HEADERS]),
+        "CopyObject" => ("", &[COPY_HEADERS, LOCK_HEADERS]),
         "DeleteObject" => (
             "versionId",
-            &[BYPASS, "if-match-last-modified-time if-match-size"],
+            &[BYPASS_HEADER, "if-match-last-modified-time if-match-size"],
         ),
-        "DeleteObjects" => ("delete", &[BYPASS]),
+        "DeleteObjects" => ("delete", &[BYPASS_HEADER]),
         "GetObjectAttributes" => (
             "attributes versionId",
             &["max-parts object-attributes part-number-marker"],
         ),
         "ListObjects" | "ListObjectsV2" | "ListObjectVersions" | "ListMultipartUploads" => {
-            (LISTING, &["optional-object-attributes"])
+            (LISTING_PARAMETERS, &["optional-object-attributes"])
         }
         // Clients start a multipart copy with the headers of the copy.
-        "CreateMultipartUpload" => ("uploads", &[COPY, LOCK]),
+        "CreateMultipartUpload" => ("uploads", &[COPY_HEADERS, LOCK_HEADERS]),
         "UploadPart" => ("partNumber uploadId", &[]),
-        "UploadPartCopy" => ("partNumber uploadId", &[COPY, "copy-source-range"]),
+        "UploadPartCopy" => ("partNumber uploadId", &[COPY_HEADERS, "copy-source-range"]),
         "CompleteMultipartUpload" => ("uploadId", &["mp-object-size"]),
         "AbortMultipartUpload" => ("uploadId", &[]),
         "ListBucketAnalyticsConfigurations" => ("analytics", &[]),
@@ -81,7 +82,7 @@ fn accepted(operation: &str) -> (Names, &'static [Names]) {
             "ObjectAcl" => ("acl versionId", &[]),
             "ObjectLegalHold" => ("legal-hold versionId", &[]),
             "ObjectLockConfiguration" => ("object-lock", &["bucket-object-lock-token"]),
-            "ObjectRetention" => ("retention versionId", &[BYPASS]),
+            "ObjectRetention" => ("retention versionId", &[BYPASS_HEADER]),
             "ObjectTagging" => ("tagging versionId", &[]),
             "PublicAccessBlock" => ("publicAccessBlock", &[]),
             _ => ("", &[]),
@@ -89,7 +90,7 @@ fn accepted(operation: &str) -> (Names, &'static [Names]) {
     }
 }
 
-pub(crate) fn has(names: Names, name: &str) -> bool {
+pub(crate) fn is_listed_in(names: NameList, name: &str) -> bool {
     names.split_whitespace().any(|known| {
         known
             .strip_suffix('*')
@@ -100,7 +101,7 @@ pub(crate) fn has(names: Names, name: &str) -> bool {
 /// Rejects a request that has a query parameter or a header that `operation` does not accept.
 pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result {
     let (parameters, own_headers) = accepted(operation);
-    let is_read = operation.starts_with("Get") || parameters == LISTING;
+    let is_read = operation.starts_with("Get") || parameters == LISTING_PARAMETERS;
     let unknown = |kind: &str, name: &str| {
         Err(s3_error!(
             NotImplemented,
@@ -110,8 +111,8 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
 
     for (name, value) in &Query::parse(uri.query().unwrap_or_default()).0 {
         // S3 ignores parameters that start with `x-`, and selects an operation by a parameter without a value.
-        if !(has(parameters, name)
-            || has("x-* X-* content-md5 content-type", name)
+        if !(is_listed_in(parameters, name)
+            || is_listed_in("x-* X-* content-md5 content-type", name)
             || is_read && !value.is_empty())
         {
             return unknown("parameter", name);
@@ -122,7 +123,7 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
         let is_accepted = match name.strip_prefix("x-amz-") {
             // The guard admits these headers only with a value that turns their feature off.
             Some(_)
-                if UNSUPPORTED
+                if UNSUPPORTED_HEADERS
                     .iter()
                     .any(|(prefix, _)| name.starts_with(prefix)) =>
             {
@@ -131,8 +132,8 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
             Some(rest) if rest.starts_with("object-lock-") && headers[name].is_empty() => true,
             Some(rest) => own_headers
                 .iter()
-                .chain(&[COMMON, OBJECT])
-                .any(|names| has(names, rest)),
+                .chain(&[COMMON_HEADERS, OBJECT_HEADERS])
+                .any(|names| is_listed_in(names, rest)),
             None => is_read || !RESTRICTIONS.contains(&name),
         };
         if !is_accepted {

@@ -8,7 +8,7 @@ use s3s::{S3Result, s3_error};
 use wmall_proto::FileId;
 use wmall_proto::attributes::Attributes;
 
-use crate::digests::{ALGORITHMS, PREFIX, Sum};
+use crate::digests::{ALGORITHMS, CHECKSUM_PREFIX, NamedChecksum};
 
 /// Maximum size of the stored headers, in bytes.
 const MAX_HEADER_BYTES: usize = 8 << 10;
@@ -81,13 +81,13 @@ pub(crate) fn get(attributes: &Attributes, name: &str) -> Option<String> {
         .map(|value| String::from_utf8_lossy(value).into())
 }
 
-pub(crate) fn checksum(attributes: &Attributes) -> Option<Sum> {
+pub(crate) fn checksum(attributes: &Attributes) -> Option<NamedChecksum> {
     ALGORITHMS
         .into_iter()
-        .find_map(|name| Some((name, get(attributes, &format!("{PREFIX}{name}"))?)))
+        .find_map(|name| Some((name, get(attributes, &format!("{CHECKSUM_PREFIX}{name}"))?)))
 }
 
-pub(crate) fn add_checksum(attributes: &mut Attributes, sum: Option<Sum>) {
+pub(crate) fn add_checksum(attributes: &mut Attributes, sum: Option<NamedChecksum>) {
     if let Some((name, value)) = sum {
         // A composite checksum ends in a hyphen and the number of parts.
         let kind = if value.contains('-') {
@@ -96,14 +96,14 @@ pub(crate) fn add_checksum(attributes: &mut Attributes, sum: Option<Sum>) {
             "FULL_OBJECT"
         };
         attributes.headers.extend([
-            (format!("{PREFIX}{name}"), value.into()),
-            (format!("{PREFIX}type"), kind.into()),
+            (format!("{CHECKSUM_PREFIX}{name}"), value.into()),
+            (format!("{CHECKSUM_PREFIX}type"), kind.into()),
         ]);
     }
 }
 
 /// Adds a header, unless its name or value is not valid in HTTP.
-pub(crate) fn set(headers: &mut HeaderMap, name: &str, value: impl AsRef<[u8]>) {
+pub(crate) fn append_header(headers: &mut HeaderMap, name: &str, value: impl AsRef<[u8]>) {
     if let (Ok(name), Ok(value)) = (
         name.parse::<HeaderName>(),
         HeaderValue::from_bytes(value.as_ref()),
@@ -113,13 +113,13 @@ pub(crate) fn set(headers: &mut HeaderMap, name: &str, value: impl AsRef<[u8]>) 
 }
 
 /// Returns the headers of a response to a write: the file's id, and its checksum.
-pub(crate) fn write_headers(file: FileId, attributes: &Attributes) -> HeaderMap {
+pub(crate) fn write_response_headers(file: FileId, attributes: &Attributes) -> HeaderMap {
     let mut headers = HeaderMap::new();
-    set(&mut headers, "x-wmall-cid", file.to_string());
+    append_header(&mut headers, "x-wmall-cid", file.to_string());
     attributes
         .headers
         .iter()
-        .filter(|(name, _)| name.starts_with(PREFIX))
-        .for_each(|(name, value)| set(&mut headers, name, value));
+        .filter(|(name, _)| name.starts_with(CHECKSUM_PREFIX))
+        .for_each(|(name, value)| append_header(&mut headers, name, value));
     headers
 }

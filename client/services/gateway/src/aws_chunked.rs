@@ -25,7 +25,7 @@ fn is_signed(headers: &HeaderMap) -> bool {
     header(headers, "x-amz-content-sha256").is_some_and(|value| value.starts_with("STREAMING-AWS4"))
 }
 
-enum Position {
+enum ParserState {
     /// In the line that precedes a chunk. Holds the bytes read so far.
     Header(Vec<u8>),
     /// In a chunk's data. Holds the number of bytes left.
@@ -36,20 +36,20 @@ enum Position {
 }
 
 /// Parses an `aws-chunked` body incrementally, and reframes it for `s3s`.
-pub(crate) struct Framing {
+pub(crate) struct ChunkFramer {
     is_signed: bool,
     /// Bytes of the declared length that no chunk has claimed yet.
     left: u64,
-    at: Position,
+    state: ParserState,
     /// Small frames of a signed body that have not been passed on yet.
     gathered: Vec<u8>,
 }
 
-impl Framing {
+impl ChunkFramer {
     /// Returns the memory that `s3s` still needs for the current chunk.
     pub(crate) fn buffer_bytes(&self) -> u64 {
-        match self.at {
-            Position::Data(left) if self.is_signed => left,
+        match self.state {
+            ParserState::Data(left) if self.is_signed => left,
             _ => 0,
         }
     }
@@ -61,7 +61,7 @@ impl Framing {
         is_chunked(headers).then(|| Self {
             is_signed: is_signed(headers),
             left,
-            at: Position::Header(Vec::new()),
+            state: ParserState::Header(Vec::new()),
             gathered: Vec::new(),
         })
     }
@@ -72,20 +72,20 @@ impl Framing {
         let mut split = Vec::new();
 
         while !bytes.is_empty() {
-            match &mut self.at {
-                Position::Header(line) => {
+            match &mut self.state {
+                ParserState::Header(line) => {
                     line.push(bytes.split_to(1)[0]);
                     if line.ends_with(b"\n") || line.len() > MAX_HEADER {
                         let line = std::mem::take(line);
-                        self.at = self.after(&line)?;
+                        self.state = self.parse_header(&line)?;
                         split.extend(
-                            matches!(self.at, Position::Trailers)
+                            matches!(self.state, ParserState::Trailers)
                                 .then(|| Bytes::from_static(b"0\r\n")),
                         );
                     }
                 }
-                Position::Data(0) => self.at = Position::End(b"\r\n"),
-                Position::Data(left) => {
+                ParserState::Data(0) => self.state = ParserState::End(b"\r\n"),
+                ParserState::Data(left) => {
                     let data = bytes.split_to((*left).min(bytes.len() as u64) as usize);
                     *left -= data.len() as u64;
                     split.extend([
@@ -94,13 +94,13 @@ impl Framing {
                         Bytes::from_static(b"\r\n"),
                     ]);
                 }
-                Position::End([]) => self.at = Position::Header(Vec::new()),
-                Position::End(rest) => {
+                ParserState::End([]) => self.state = ParserState::Header(Vec::new()),
+                ParserState::End(rest) => {
                     *rest = rest
                         .strip_prefix(&bytes.split_to(1)[..])
                         .ok_or_else(malformed)?
                 }
-                Position::Trailers => split.push(std::mem::take(&mut bytes)),
+                ParserState::Trailers => split.push(std::mem::take(&mut bytes)),
             }
         }
 
@@ -110,7 +110,7 @@ impl Framing {
             out.push_back(original);
         } else {
             self.gathered.extend_from_slice(&original);
-            if self.gathered.len() >= MIN_FRAME || !matches!(self.at, Position::Data(_)) {
+            if self.gathered.len() >= MIN_FRAME || !matches!(self.state, ParserState::Data(_)) {
                 out.push_back(std::mem::take(&mut self.gathered).into());
             }
         }
@@ -119,7 +119,7 @@ impl Framing {
     }
 
     /// Parses a chunk's header line, checks the chunk's size, and returns the next state.
-    fn after(&mut self, line: &[u8]) -> S3Result<Position> {
+    fn parse_header(&mut self, line: &[u8]) -> S3Result<ParserState> {
         let digits = str::from_utf8(line)
             .ok()
             .and_then(|line| line.strip_suffix("\r\n")?.split(';').next());
@@ -147,9 +147,9 @@ impl Framing {
         self.left = self.left.checked_sub(size).ok_or_else(too_long)?;
 
         Ok(if size == 0 {
-            Position::Trailers
+            ParserState::Trailers
         } else {
-            Position::Data(size)
+            ParserState::Data(size)
         })
     }
 }
@@ -163,10 +163,10 @@ mod tests {
     use super::*;
 
     fn feed(is_signed: bool, body: &str, step: usize) -> Result<String, String> {
-        let mut framing = Framing {
+        let mut framing = ChunkFramer {
             is_signed,
             left: 1 << 30,
-            at: Position::Header(vec![]),
+            state: ParserState::Header(vec![]),
             gathered: vec![],
         };
         let mut out = VecDeque::new();
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_chunk_is_rejected_at_its_header_however_the_body_is_split() {
+    fn bad_chunk_is_rejected_at_any_frame_size() {
         let good = "9;chunk-signature=ffffffffff\r\nfffffffff\r\n";
         for step in 1..40 {
             let whole = format!("{good}{good}0\r\nffffffffff:1\r\n\r\n");
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unsigned_chunk_is_passed_on_as_it_arrives() {
+    fn unsigned_chunk_is_forwarded_as_it_arrives() {
         assert_eq!(
             feed(false, "3fffffff\r\nabcdefgh", 14).unwrap(),
             "4\r\nabcd\r\n4\r\nefgh\r\n"

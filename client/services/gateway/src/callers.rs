@@ -14,7 +14,7 @@ use wmall_proto::access_key::KeyId;
 
 use crate::conditions::header;
 use crate::config::{ConfigFile, Limits};
-use crate::memory::{Memory, Share};
+use crate::memory::{MemoryBudget, MemoryShare};
 
 /// The burst allowance, as time at the caller's full rate.
 const BURST: Duration = Duration::from_secs(1);
@@ -30,14 +30,14 @@ pub(crate) struct Origin {
     pub(crate) is_https: bool,
 }
 
-struct Rate {
+struct RateLimiter {
     /// 0 means no limit.
     per_second: u64,
     /// The time by which everything admitted so far would finish at the permitted rate.
     paid_at: Mutex<Instant>,
 }
 
-impl Rate {
+impl RateLimiter {
     fn new(per_second: u64) -> Self {
         Self {
             per_second,
@@ -47,7 +47,7 @@ impl Rate {
 
     /// Charges `amount` and returns how long the caller must wait. If the wait would exceed
     /// `max_wait`, charges nothing and returns `None`.
-    fn charge(&self, amount: u64, patience: Duration) -> Option<Duration> {
+    fn charge(&self, amount: u64, max_wait: Duration) -> Option<Duration> {
         if self.per_second == 0 {
             return Some(Duration::ZERO);
         }
@@ -57,22 +57,22 @@ impl Rate {
         let next =
             now.max(*paid_at) + Duration::from_secs_f64(amount as f64 / self.per_second as f64);
         Some((next - now).saturating_sub(BURST))
-            .filter(|wait| *wait <= patience)
+            .filter(|wait| *wait <= max_wait)
             .inspect(|_| *paid_at = next)
     }
 }
 
 /// The limits that all requests of one caller share.
 pub(crate) struct Caller {
-    pub(crate) memory: Arc<Share>,
+    pub(crate) memory: Arc<MemoryShare>,
     running: Arc<Semaphore>,
-    requests: Rate,
-    bytes: Rate,
+    requests: RateLimiter,
+    bytes: RateLimiter,
 }
 
 impl Caller {
     /// Returns the most bytes that a transfer should pass to [`Self::pace`] at once.
-    pub(crate) fn step(&self) -> usize {
+    pub(crate) fn pacing_step(&self) -> usize {
         if self.bytes.per_second == 0 {
             usize::MAX
         } else {
@@ -107,7 +107,7 @@ enum Identity {
 }
 
 pub(crate) struct Callers {
-    pub(crate) memory: Arc<Memory>,
+    pub(crate) memory: Arc<MemoryBudget>,
     limits: Limits,
     max_running: usize,
     proxies: Vec<IpNet>,
@@ -119,7 +119,7 @@ impl Callers {
     /// Creates the table of callers. One caller may use up to half of `connections` at once.
     pub(crate) fn new(config: &ConfigFile, connections: usize) -> Self {
         Self {
-            memory: Memory::new(config.memory),
+            memory: MemoryBudget::new(config.memory),
             limits: config.limits,
             max_running: connections / 2,
             proxies: config.proxies(),
@@ -181,8 +181,8 @@ impl Callers {
             Arc::new(Caller {
                 memory: self.memory.share(key.is_none()),
                 running: Semaphore::new(self.max_running).into(),
-                requests: Rate::new(limit.requests),
-                bytes: Rate::new(limit.bytes),
+                requests: RateLimiter::new(limit.requests),
+                bytes: RateLimiter::new(limit.bytes),
             })
         });
         caller.clone()
@@ -252,7 +252,7 @@ mod tests {
             ("::1", "192.0.2.2, unknown", "::1"),
         ] {
             let mut headers = HeaderMap::new();
-            crate::attributes::set(&mut headers, "x-forwarded-for", forwarded);
+            crate::attributes::append_header(&mut headers, "x-forwarded-for", forwarded);
             assert_eq!(
                 callers()
                     .origin(peer.parse().unwrap(), &headers)
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ipv6_network_is_one_caller_with_half_of_the_connections() {
+    fn ipv6_subnet_shares_one_request_limit() {
         let callers = callers();
         let admit = |address: &str| {
             callers
@@ -279,8 +279,8 @@ mod tests {
     }
 
     #[test]
-    fn a_rejected_amount_is_not_charged() {
-        let rate = Rate::new(10);
+    fn rejected_amount_is_not_charged() {
+        let rate = RateLimiter::new(10);
         assert_eq!(rate.charge(1000, Duration::ZERO), None);
         assert_eq!(rate.charge(10, Duration::ZERO), Some(Duration::ZERO));
         assert!(rate.charge(1000, Duration::MAX).unwrap() >= Duration::from_secs(99));

@@ -10,19 +10,19 @@ pub(crate) fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
 }
 
 /// The values against which HTTP conditions are evaluated, called validators in RFC 9110.
-pub(crate) struct Validators<'a> {
+pub(crate) struct HttpValidators<'a> {
     pub(crate) etag: &'a str,
     pub(crate) modified_ms: u64,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum ConditionOutcome {
     Proceed,
     NotModified,
     Failed,
 }
 
-fn seconds(date: &str) -> Option<u64> {
+fn parse_date_seconds(date: &str) -> Option<u64> {
     Some(
         httpdate::parse_http_date(date)
             .ok()?
@@ -32,7 +32,7 @@ fn seconds(date: &str) -> Option<u64> {
     )
 }
 
-impl Validators<'_> {
+impl HttpValidators<'_> {
     /// Returns whether a list of entity tags matches. S3 clients also send tags without quotes.
     pub(crate) fn matches(&self, list: &str, allow_weak: bool) -> bool {
         let strong = |tag| {
@@ -49,42 +49,42 @@ impl Validators<'_> {
     }
 
     /// Evaluates the conditions whose header names start with `prefix`. An invalid date is ignored.
-    pub(crate) fn evaluate(&self, headers: &HeaderMap, prefix: &str) -> Outcome {
+    pub(crate) fn evaluate(&self, headers: &HeaderMap, prefix: &str) -> ConditionOutcome {
         let get = |name: &str| header(headers, &format!("{prefix}{name}"));
         let modified = self.modified_ms / 1000;
 
         let fails = match get("if-match") {
             Some(list) => !self.matches(list, false),
             None => get("if-unmodified-since")
-                .and_then(seconds)
+                .and_then(parse_date_seconds)
                 .is_some_and(|since| modified > since),
         };
         let unchanged = match get("if-none-match") {
             Some(list) => self.matches(list, true),
             None => get("if-modified-since")
-                .and_then(seconds)
+                .and_then(parse_date_seconds)
                 .is_some_and(|since| modified <= since),
         };
 
         match (fails, unchanged) {
-            (true, _) => Outcome::Failed,
-            (false, true) => Outcome::NotModified,
-            (false, false) => Outcome::Proceed,
+            (true, _) => ConditionOutcome::Failed,
+            (false, true) => ConditionOutcome::NotModified,
+            (false, false) => ConditionOutcome::Proceed,
         }
     }
 
     /// Returns the requested range, clamped to `size`, or `None` for the whole object. An empty range is
     /// unsatisfiable.
     pub(crate) fn range(&self, headers: &HeaderMap, size: u64) -> Option<Range<u64>> {
-        let holds = |tag: &str| {
-            seconds(tag).map_or_else(
+        let if_range_matches = |tag: &str| {
+            parse_date_seconds(tag).map_or_else(
                 || tag != "*" && self.matches(tag, false),
                 |at| at == self.modified_ms / 1000,
             )
         };
 
-        let asked =
-            header(headers, "range").filter(|_| header(headers, "if-range").is_none_or(holds))?;
+        let asked = header(headers, "range")
+            .filter(|_| header(headers, "if-range").is_none_or(if_range_matches))?;
         parse_range(asked).map(|(first, last)| match first {
             Some(first) => {
                 first.min(size)..last.map_or(size, |last| last.saturating_add(1).min(size))
@@ -116,7 +116,7 @@ pub(crate) fn parse_range(text: &str) -> Option<(Option<u64>, Option<u64>)> {
 mod tests {
     use super::*;
 
-    const OBJECT: Validators<'_> = Validators {
+    const OBJECT: HttpValidators<'_> = HttpValidators {
         etag: "a",
         modified_ms: 1500,
     };
@@ -134,19 +134,19 @@ mod tests {
         for (lines, expected) in [
             (
                 r#"if-match: "b", "a"|if-unmodified-since: Thu, 01 Jan 1970 00:00:00 GMT"#,
-                Outcome::Proceed,
+                ConditionOutcome::Proceed,
             ),
-            (r#"if-match: W/"a""#, Outcome::Failed),
-            (r#"if-none-match: W/"a""#, Outcome::NotModified),
+            (r#"if-match: W/"a""#, ConditionOutcome::Failed),
+            (r#"if-none-match: W/"a""#, ConditionOutcome::NotModified),
             (
                 "if-none-match: b|if-modified-since: Thu, 01 Jan 1970 00:00:01 GMT",
-                Outcome::Proceed,
+                ConditionOutcome::Proceed,
             ),
             (
                 "if-modified-since: Thu, 01 Jan 1970 00:00:01 GMT",
-                Outcome::NotModified,
+                ConditionOutcome::NotModified,
             ),
-            ("if-unmodified-since: yesterday", Outcome::Proceed),
+            ("if-unmodified-since: yesterday", ConditionOutcome::Proceed),
         ] {
             assert_eq!(OBJECT.evaluate(&headers(lines), ""), expected, "{lines}");
         }

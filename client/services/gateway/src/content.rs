@@ -28,7 +28,7 @@ use crate::memory::{self, Lease, RESUME_WAIT};
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval at which a download checks that its caller may still read the file. Cached chunks
 /// bypass the access checks of the data nodes.
-const RECHECK: Duration = Duration::from_secs(1);
+const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Bytes that one download reads ahead. It is the largest chunk size.
 const WINDOW_BYTES: u64 = 16 << 20;
 const MAX_TRACKED_READS: usize = 16_384;
@@ -48,7 +48,7 @@ fn length(buffers: &[Bytes]) -> usize {
 }
 
 /// Returns `range` of the concatenated buffers, without copying.
-fn cut(buffers: &[Bytes], mut range: Range<usize>) -> Vec<Bytes> {
+fn slice_buffers(buffers: &[Bytes], mut range: Range<usize>) -> Vec<Bytes> {
     let slices = buffers.iter().map(|buffer| {
         let slice = buffer.slice(range.start.min(buffer.len())..range.end.min(buffer.len()));
         range = range.start.saturating_sub(buffer.len())..range.end.saturating_sub(buffer.len());
@@ -77,13 +77,13 @@ pub(crate) struct SourceFile {
 }
 
 /// A whole chunk, or one of its leaves.
-type Key = (ChunkId, Option<u32>);
+type CacheKey = (ChunkId, Option<u32>);
 
 #[derive(Clone)]
-struct BySize;
+struct SizeWeighter;
 
-impl Weighter<Key, Buffers> for BySize {
-    fn weight(&self, _: &Key, buffers: &Buffers) -> u64 {
+impl Weighter<CacheKey, Buffers> for SizeWeighter {
+    fn weight(&self, _: &CacheKey, buffers: &Buffers) -> u64 {
         length(buffers) as u64 + 200
     }
 }
@@ -94,7 +94,7 @@ impl Weighter<Key, Buffers> for BySize {
     clippy::expect_used,
     reason = "the options are constant, apart from the capacities"
 )]
-fn cache(bytes: u64) -> Cache<Key, Buffers, BySize> {
+fn cache(bytes: u64) -> Cache<CacheKey, Buffers, SizeWeighter> {
     let options = OptionsBuilder::new()
         .shards(1)
         .estimated_items_capacity((bytes >> 16).max(1) as usize)
@@ -102,22 +102,27 @@ fn cache(bytes: u64) -> Cache<Key, Buffers, BySize> {
         .hot_allocation(0.5)
         .build()
         .expect("the builder has both capacities");
-    Cache::with_options(options, BySize, Default::default(), Default::default())
+    Cache::with_options(
+        options,
+        SizeWeighter,
+        Default::default(),
+        Default::default(),
+    )
 }
 
-pub(crate) struct Content {
-    cache: Cache<Key, Buffers, BySize>,
+pub(crate) struct ContentCache {
+    cache: Cache<CacheKey, Buffers, SizeWeighter>,
     /// Progress of recent reads. A download may wait for a chunk that another download reads.
     reads: Cache<ChunkId, Progress>,
 }
 
 /// Bytes that count against the memory budget until they are sent.
-struct Leased {
+struct LeasedBytes {
     bytes: Bytes,
     _lease: Arc<Option<Lease>>,
 }
 
-impl AsRef<[u8]> for Leased {
+impl AsRef<[u8]> for LeasedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -125,7 +130,7 @@ impl AsRef<[u8]> for Leased {
 
 /// The requested bytes of one chunk: either from the cache, or a task that reads them. The task
 /// makes progress even while the client is slow.
-type Part = Either<Vec<Bytes>, (Progress, AbortOnDropHandle<Result<Vec<Bytes>, ClientError>>)>;
+type ChunkRead = Either<Vec<Bytes>, (Progress, AbortOnDropHandle<Result<Vec<Bytes>, ClientError>>)>;
 
 /// Where the memory for the current chunk of a download comes from.
 #[derive(Clone, Copy)]
@@ -138,31 +143,33 @@ pub(crate) enum Budget {
 }
 
 struct Download {
-    content: Arc<Content>,
+    content: Arc<ContentCache>,
     /// The store client that has the caller's rights.
     client: Client,
     caller: Arc<Caller>,
     /// The rest of the current chunk.
     ready: VecDeque<Bytes>,
     /// When the last check of the caller's access ended.
-    checked: Instant,
+    access_checked_at: Instant,
     file: Arc<Manifest>,
     pool: PoolId,
     /// The stored bytes to read.
     range: Range<u64>,
     opener: Option<Opener>,
-    /// Numbers of the chunks that are not in `ahead` yet.
-    numbers: Range<usize>,
+    /// Numbers of the chunks that are not in `read_ahead` yet.
+    remaining_chunks: Range<usize>,
     /// The reads that have been started, in order, each with its memory.
-    ahead: VecDeque<(Part, Option<Lease>)>,
+    read_ahead: VecDeque<(ChunkRead, Option<Lease>)>,
     budget: Budget,
     /// How long the next chunk may wait for memory.
-    wait: Duration,
+    memory_wait: Duration,
 }
 
 impl Download {
     async fn next(&mut self) -> S3Result<Option<Bytes>> {
-        while self.ready.is_empty() && !(self.numbers.is_empty() && self.ahead.is_empty()) {
+        while self.ready.is_empty()
+            && !(self.remaining_chunks.is_empty() && self.read_ahead.is_empty())
+        {
             Box::pin(self.next_chunk()).await?;
         }
 
@@ -175,19 +182,20 @@ impl Download {
             return Ok(Some(bytes));
         }
 
-        if bytes.len() > self.caller.step() {
-            self.ready.push_front(bytes.split_off(self.caller.step()));
+        if bytes.len() > self.caller.pacing_step() {
+            self.ready
+                .push_front(bytes.split_off(self.caller.pacing_step()));
         }
         self.caller.pace(bytes.len()).await?;
         Ok(Some(bytes))
     }
 
     async fn next_chunk(&mut self) -> S3Result {
-        if self.checked.elapsed() >= RECHECK {
+        if self.access_checked_at.elapsed() >= ACCESS_CHECK_INTERVAL {
             let limit = if self.client.is_wide_area() {
-                4 * RECHECK
+                4 * ACCESS_CHECK_INTERVAL
             } else {
-                RECHECK
+                ACCESS_CHECK_INTERVAL
             };
             // While the metadata nodes are unreachable, the download continues for as long as its grants last.
             if let Ok(Err(error)) =
@@ -196,29 +204,30 @@ impl Download {
             {
                 return Err(error).s3();
             }
-            self.checked = Instant::now();
+            self.access_checked_at = Instant::now();
         }
 
         let window =
             (WINDOW_BYTES / u64::from(self.file.chunk_size())).clamp(1, MAX_WINDOW_CHUNKS) as usize;
-        while !self.numbers.is_empty() && self.ahead.len() < window {
+        while !self.remaining_chunks.is_empty() && self.read_ahead.len() < window {
             let memory = &self.caller.memory;
-            let length = self.file.chunk_length(self.numbers.start);
+            let length = self.file.chunk_length(self.remaining_chunks.start);
             // Only the current chunk waits for memory. Reading ahead uses spare memory.
-            let lease = match (self.ahead.is_empty(), self.budget) {
-                (true, Budget::Shared) => Some(memory.take(length.into(), self.wait).await?),
+            let lease = match (self.read_ahead.is_empty(), self.budget) {
+                (true, Budget::Shared) => Some(memory.take(length.into(), self.memory_wait).await?),
                 (true, Budget::Reserved) => None,
-                (false, _) => match memory.spare(length.into()) {
+                (false, _) => match memory.try_take_spare(length.into()) {
                     None => break,
                     lease => lease,
                 },
             };
-            self.ahead.push_back((self.read(self.numbers.start), lease));
-            self.numbers.start += 1;
+            self.read_ahead
+                .push_back((self.start_read(self.remaining_chunks.start), lease));
+            self.remaining_chunks.start += 1;
         }
 
-        self.wait = RESUME_WAIT;
-        let Some((part, mut lease)) = self.ahead.pop_front() else {
+        self.memory_wait = RESUME_WAIT;
+        let Some((part, mut lease)) = self.read_ahead.pop_front() else {
             return Ok(());
         };
 
@@ -257,7 +266,7 @@ impl Download {
                 .into_iter()
                 .filter(|bytes| !bytes.is_empty())
                 .map(|bytes| {
-                    Bytes::from_owner(Leased {
+                    Bytes::from_owner(LeasedBytes {
                         bytes,
                         _lease: lease.clone(),
                     })
@@ -266,7 +275,7 @@ impl Download {
         Ok(())
     }
 
-    fn read(&self, number: usize) -> Part {
+    fn start_read(&self, number: usize) -> ChunkRead {
         let content = self.content.clone();
         let client = self.client.clone();
         let file = self.file.clone();
@@ -279,7 +288,7 @@ impl Download {
             ..(self.range.end - offset).min(length.into()) as usize;
 
         if let Some(chunk) = content.cache.get(&(id, None)) {
-            return Either::Left(cut(&chunk, within));
+            return Either::Left(slice_buffers(&chunk, within));
         }
 
         let by_leaves = self.range.end - self.range.start <= MAX_LEAF_RANGE
@@ -293,7 +302,7 @@ impl Download {
             AbortOnDropHandle::new(wmall_tasks::spawn(async move {
                 if by_leaves
                     && let Some(bytes) =
-                        Box::pin(content.leaves(&client, (pool, &file, number), &within)).await
+                        Box::pin(content.read_leaves(&client, pool, &file, number, &within)).await
                 {
                     return Ok(vec![bytes]);
                 }
@@ -301,7 +310,7 @@ impl Download {
                 let reading = progress
                     .track(client.read_chunk_parts(pool, &file, number))
                     .map(|read| read.map(compact));
-                Ok(cut(
+                Ok(slice_buffers(
                     &content
                         .cache
                         .get_or_insert_async(&(id, None), reading)
@@ -328,7 +337,7 @@ pub(crate) fn body<E: std::error::Error + Send + Sync + 'static>(
     s3s::dto::StreamingBlob::wrap(stream::poll_fn(polling)).into()
 }
 
-impl Content {
+impl ContentCache {
     pub(crate) fn new(bytes: u64) -> Self {
         Self {
             cache: cache(bytes),
@@ -363,15 +372,15 @@ impl Content {
             client: client.clone(),
             caller: caller.clone(),
             ready: VecDeque::new(),
-            checked: Instant::now(),
+            access_checked_at: Instant::now(),
             file,
             pool,
             range,
             opener,
-            numbers,
-            ahead: VecDeque::new(),
+            remaining_chunks: numbers,
+            read_ahead: VecDeque::new(),
             budget,
-            wait: memory::WAIT,
+            memory_wait: memory::WAIT,
         };
 
         let next = async |mut download: Box<Download>| {
@@ -381,10 +390,12 @@ impl Content {
     }
 
     /// Reads the range `within` of a chunk leaf by leaf. Returns `None` if a leaf cannot be read.
-    async fn leaves(
+    async fn read_leaves(
         &self,
         client: &Client,
-        (pool, file, number): (PoolId, &Manifest, usize),
+        pool: PoolId,
+        file: &Manifest,
+        number: usize,
         within: &Range<usize>,
     ) -> Option<Bytes> {
         let id = file.chunks()[number];
@@ -412,17 +423,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_is_cut_across_buffers() {
+    fn range_is_sliced_across_buffers() {
         let buffers = ["ab", "", "cde", "f"].map(Bytes::from);
         for end in 0..=6 {
             (0..=end).for_each(|start| {
-                assert_eq!(cut(&buffers, start..end).concat(), b"abcdef"[start..end])
+                assert_eq!(
+                    slice_buffers(&buffers, start..end).concat(),
+                    b"abcdef"[start..end]
+                )
             });
         }
     }
 
     #[test]
-    fn a_full_cache_keeps_the_latest_chunks() {
+    fn full_cache_keeps_latest_chunks() {
         let cache = cache(64 << 20);
         let chunk = Bytes::from(vec![0; 4 << 20]);
         let key = |number: u8| (ChunkId([number; 32]), None);

@@ -19,19 +19,19 @@ use wmall_proto::{BucketName, ObjectName};
 
 use crate::callers::{Caller, Callers, Origin};
 use crate::config::ConfigFile;
-use crate::content::{Budget, Content, SourceFile};
+use crate::content::{Budget, ContentCache, SourceFile};
 use crate::cors::Cors;
-use crate::error::{IntoS3, for_version, is_marker};
+use crate::error::{IntoS3, delete_marker_error, refine_not_found};
 use crate::hosts::Hosts;
 use crate::memory::{self, Lease};
-use crate::objects::{Manifests, Object};
+use crate::objects::{ManifestCache, Object};
 use crate::observe::Observer;
 use crate::sessions::{Session, Sessions};
 
 pub(crate) struct Gateway {
     pub(crate) sessions: Sessions,
-    pub(crate) content: Arc<Content>,
-    pub(crate) manifests: Manifests,
+    pub(crate) content: Arc<ContentCache>,
+    pub(crate) manifests: ManifestCache,
     pub(crate) callers: Callers,
     pub(crate) cors: Cors,
     pub(crate) region: String,
@@ -49,8 +49,8 @@ impl Gateway {
         connections: usize,
     ) -> Self {
         Self {
-            content: Arc::new(Content::new(config.cache)),
-            manifests: Manifests::new(),
+            content: Arc::new(ContentCache::new(config.cache)),
+            manifests: ManifestCache::new(),
             sessions: Sessions::new(store),
             callers: Callers::new(config, connections),
             cors: Cors::new(),
@@ -70,7 +70,7 @@ pub(crate) struct Call {
     pub(crate) body_error: Mutex<Option<S3Error>>,
     pub(crate) origin: Origin,
     /// Notified by an operation that has passed its checks and may take long.
-    pub(crate) is_long: Notify,
+    pub(crate) long_operation_started: Notify,
     /// Set if the request exceeded one of its caller's limits.
     pub(crate) is_throttled: AtomicBool,
     /// The HTTP status of the operation's result. A long operation may have sent 200 before its
@@ -86,7 +86,7 @@ impl Call {
             gateway,
             session: OnceLock::new(),
             origin,
-            is_long: Notify::new(),
+            long_operation_started: Notify::new(),
             is_throttled: false.into(),
             status: OnceLock::new(),
             admitted: OnceLock::new(),
@@ -203,10 +203,10 @@ impl Call {
             .version(wanted, with_parts)
             .await
             .s3()
-            .map_err(|error| for_version(error, wanted))?
+            .map_err(|error| refine_not_found(error, wanted))?
         {
             FoundVersion::Object(object, info) => Ok((*object, info)),
-            FoundVersion::Marker(id) => Err(is_marker(wanted, id)),
+            FoundVersion::Marker(id) => Err(delete_marker_error(wanted, id)),
         }
     }
 
@@ -272,7 +272,7 @@ pub(crate) fn bucket_name(text: &str) -> S3Result<BucketName> {
     BucketName::new(text).map_err(|error| s3_error!(InvalidBucketName, "{error}"))
 }
 
-pub(crate) fn place(bucket: &str, key: &str) -> S3Result<(BucketName, ObjectName)> {
+pub(crate) fn parse_bucket_and_key(bucket: &str, key: &str) -> S3Result<(BucketName, ObjectName)> {
     Ok((
         bucket_name(bucket)?,
         ObjectName::new(key).map_err(|error| s3_error!(InvalidArgument, "{error}"))?,
@@ -280,7 +280,7 @@ pub(crate) fn place(bucket: &str, key: &str) -> S3Result<(BucketName, ObjectName
 }
 
 pub(crate) fn version_ref(bucket: &str, key: &str, version: Option<&str>) -> S3Result<VersionRef> {
-    let (bucket, name) = place(bucket, key)?;
+    let (bucket, name) = parse_bucket_and_key(bucket, key)?;
     Ok(VersionRef {
         bucket,
         name,

@@ -11,7 +11,7 @@ use wmall_client_store::Client;
 use wmall_proto::sharing::Document;
 use wmall_proto::{BucketName, ErrorCode};
 
-use crate::attributes::set;
+use crate::attributes::append_header;
 use crate::conditions::header;
 use crate::error::IntoS3;
 
@@ -73,7 +73,12 @@ fn matches(pattern: &str, text: &str) -> bool {
 }
 
 /// Returns the response headers of the first rule that allows a request.
-fn allow(rules: &[CORSRule], origin: &str, method: &str, asked: &str) -> Option<HeaderMap> {
+fn response_headers(
+    rules: &[CORSRule],
+    origin: &str,
+    method: &str,
+    requested_headers: &str,
+) -> Option<HeaderMap> {
     let rule = rules.iter().find(|rule| {
         let allows_header = |name: &str| {
             name.is_empty()
@@ -87,7 +92,10 @@ fn allow(rules: &[CORSRule], origin: &str, method: &str, asked: &str) -> Option<
             .iter()
             .any(|pattern| matches(pattern, origin))
             && rule.allowed_methods.iter().any(|allowed| allowed == method)
-            && asked.split(',').map(str::trim).all(allows_header)
+            && requested_headers
+                .split(',')
+                .map(str::trim)
+                .all(allows_header)
     })?;
 
     let is_for_all = rule.allowed_origins.iter().any(|pattern| pattern == "*");
@@ -96,7 +104,7 @@ fn allow(rules: &[CORSRule], origin: &str, method: &str, asked: &str) -> Option<
         ("allow-origin", if is_for_all { "*" } else { origin }),
         ("allow-credentials", if is_for_all { "" } else { "true" }),
         ("allow-methods", &rule.allowed_methods.join(", ")),
-        ("allow-headers", asked),
+        ("allow-headers", requested_headers),
         (
             "expose-headers",
             &rule
@@ -114,7 +122,7 @@ fn allow(rules: &[CORSRule], origin: &str, method: &str, asked: &str) -> Option<
         ),
     ] {
         if !value.is_empty() {
-            set(&mut headers, &format!("access-control-{name}"), value);
+            append_header(&mut headers, &format!("access-control-{name}"), value);
         }
     }
 
@@ -135,7 +143,7 @@ impl Cors {
         }
     }
 
-    pub(crate) fn forget(&self, bucket: &BucketName) {
+    pub(crate) fn invalidate(&self, bucket: &BucketName) {
         self.known.remove(bucket);
     }
 
@@ -145,9 +153,9 @@ impl Cors {
         client: &Client,
         bucket: &str,
         method: &Method,
-        asked: &HeaderMap,
+        request_headers: &HeaderMap,
     ) -> S3Result<Option<HeaderMap>> {
-        let Some(origin) = header(asked, "origin") else {
+        let Some(origin) = header(request_headers, "origin") else {
             return Ok(None);
         };
         let Ok(bucket) = BucketName::new(bucket) else {
@@ -190,12 +198,12 @@ impl Cors {
             None => Box::pin(loading).await?,
         };
 
-        let method = header(asked, REQUEST_METHOD).unwrap_or(method.as_str());
-        Ok(allow(
+        let method = header(request_headers, REQUEST_METHOD).unwrap_or(method.as_str());
+        Ok(response_headers(
             &rules,
             origin,
             method,
-            header(asked, "access-control-request-headers").unwrap_or_default(),
+            header(request_headers, "access-control-request-headers").unwrap_or_default(),
         ))
     }
 }

@@ -10,11 +10,11 @@ use s3s::{S3Result, s3_error};
 use crate::conditions::header;
 
 /// Prefix of the headers that carry a checksum.
-pub(crate) const PREFIX: &str = "x-amz-checksum-";
+pub(crate) const CHECKSUM_PREFIX: &str = "x-amz-checksum-";
 pub(crate) const ALGORITHMS: [&str; 5] = ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"];
 
 /// An algorithm's name in lower case, and a checksum in base64.
-pub(crate) type Sum = (&'static str, String);
+pub(crate) type NamedChecksum = (&'static str, String);
 
 pub(crate) fn algorithm(name: &str) -> S3Result<&'static str> {
     let known = ALGORITHMS
@@ -69,11 +69,11 @@ impl Digests {
         };
 
         let trailer = header(headers, "x-amz-trailer")
-            .map(|name| algorithm(name.to_lowercase().trim_start_matches(PREFIX)))
+            .map(|name| algorithm(name.to_lowercase().trim_start_matches(CHECKSUM_PREFIX)))
             .transpose()?;
         let given: Vec<_> = ALGORITHMS
             .into_iter()
-            .filter_map(|name| Some((name, headers.get(format!("{PREFIX}{name}"))?)))
+            .filter_map(|name| Some((name, headers.get(format!("{CHECKSUM_PREFIX}{name}"))?)))
             .collect();
         let mut named: Vec<_> = given
             .iter()
@@ -109,7 +109,10 @@ impl Digests {
     }
 
     /// Verifies the body, and returns its MD5 and its checksum.
-    pub(crate) fn finish(self, trailers: &HeaderMap) -> S3Result<([u8; 16], Option<Sum>)> {
+    pub(crate) fn finish(
+        self,
+        trailers: &HeaderMap,
+    ) -> S3Result<([u8; 16], Option<NamedChecksum>)> {
         let md5 = self.md5.finalize();
         let sum = self.algorithm.zip(finalize(self.hasher));
         if self.expected_md5.is_some_and(|expected| expected != md5) {
@@ -118,7 +121,7 @@ impl Digests {
 
         let trailer = self
             .algorithm
-            .and_then(|name| header(trailers, &format!("{PREFIX}{name}")));
+            .and_then(|name| header(trailers, &format!("{CHECKSUM_PREFIX}{name}")));
         if self.has_trailer != trailer.is_some() || trailers.len() > usize::from(self.has_trailer) {
             return Err(s3_error!(
                 InvalidRequest,
@@ -135,7 +138,7 @@ impl Digests {
             {
                 Err(s3_error!(
                     BadDigest,
-                    "the body does not match {PREFIX}{name}"
+                    "the body does not match {CHECKSUM_PREFIX}{name}"
                 ))
             }
             _ => Ok((md5, sum)),
@@ -176,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_checksum_from_parts_is_that_of_the_whole() {
+    fn combined_crc_equals_crc_of_whole_content() {
         for name in ["crc32", "crc32c", "crc64nvme"] {
             let sum = |text: &str| {
                 let mut hasher = hasher(Some(name));

@@ -35,7 +35,7 @@ pub(crate) fn with_headers(mut error: S3Error, lines: &[(&'static str, &str)]) -
     error
 }
 
-pub(crate) fn recode(mut error: S3Error, from: S3, to: S3) -> S3Error {
+pub(crate) fn replace_code(mut error: S3Error, from: S3, to: S3) -> S3Error {
     if *error.code() == from {
         error.set_code(to);
     }
@@ -44,16 +44,16 @@ pub(crate) fn recode(mut error: S3Error, from: S3, to: S3) -> S3Error {
 
 /// Refines `NoSuchKey`: it becomes `NoSuchVersion` if a version was requested, and otherwise gets
 /// the header `x-amz-delete-marker: false`.
-pub(crate) fn for_version(error: S3Error, wanted: &VersionRef) -> S3Error {
+pub(crate) fn refine_not_found(error: S3Error, wanted: &VersionRef) -> S3Error {
     match wanted.version {
         None if *error.code() == S3::NoSuchKey => {
             with_headers(error, &[("x-amz-delete-marker", "false")])
         }
-        _ => recode(error, S3::NoSuchKey, S3::NoSuchVersion),
+        _ => replace_code(error, S3::NoSuchKey, S3::NoSuchVersion),
     }
 }
 
-pub(crate) fn is_marker(wanted: &VersionRef, id: VersionId) -> S3Error {
+pub(crate) fn delete_marker_error(wanted: &VersionRef, id: VersionId) -> S3Error {
     let code = if wanted.version.is_some() {
         S3::MethodNotAllowed
     } else {

@@ -16,40 +16,40 @@ use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{Body, S3Result, StdError, s3_error};
 use tokio_util::sync::CancellationToken;
 
-use crate::attributes::set;
+use crate::attributes::append_header;
 use crate::context::{Call, Gateway};
 use crate::guard::{self, Signed};
 use crate::hosts::CID_BUCKET;
 use crate::observe::Access;
 use crate::query::Query;
-use crate::read::{Read, Reads};
-use crate::request_body::Content;
+use crate::read::{ReadRequest, ReadRoute};
+use crate::request_body::BodyKind;
 use crate::{cors, keep_alive, request_body, s3, signature_v2};
 
 /// The state that a connection shares with its requests and with the server.
 #[derive(Default)]
-pub(crate) struct Activity {
+pub(crate) struct ConnectionActivity {
     pub(crate) busy: AtomicBool,
     pub(crate) evicted: CancellationToken,
 }
 
-struct Names;
+struct BucketNameValidation;
 
-impl s3s::validation::NameValidation for Names {
+impl s3s::validation::NameValidation for BucketNameValidation {
     fn validate_bucket_name(&self, name: &str) -> bool {
         name == CID_BUCKET || wmall_proto::BucketName::new(name).is_ok()
     }
 }
 
 /// The entry point of every HTTP request.
-pub(crate) struct Front {
+pub(crate) struct Frontend {
     gateway: Arc<Gateway>,
     service: S3Service,
     /// The next request id. It starts at a random number, so that gateways do not share ids.
     next_id: AtomicU64,
 }
 
-impl Front {
+impl Frontend {
     pub(crate) fn new(gateway: Arc<Gateway>) -> Self {
         let mut limits = s3s::config::S3Config::default();
         limits.xml_max_body_size = s3::MAX_XML_BYTES as usize;
@@ -58,11 +58,11 @@ impl Front {
         service.set_config(Arc::new(s3s::config::StaticConfigProvider::new(Arc::new(
             limits,
         ))));
-        service.set_auth(s3::Keys(gateway.clone()));
+        service.set_auth(s3::SecretLookup(gateway.clone()));
         service.set_access(s3::Operations);
-        service.set_route(Reads);
+        service.set_route(ReadRoute);
         service.set_host(gateway.hosts.clone());
-        service.set_validation(Names);
+        service.set_validation(BucketNameValidation);
 
         Self {
             gateway,
@@ -75,15 +75,15 @@ impl Front {
         self: Arc<Self>,
         request: Request<Incoming>,
         from: IpAddr,
-        activity: Arc<Activity>,
-    ) -> Result<Response<Sending>, Infallible> {
+        activity: Arc<ConnectionActivity>,
+    ) -> Result<Response<ResponseBody>, Infallible> {
         activity.busy.store(true, Relaxed);
         let call = Call::new(
             self.gateway.clone(),
             self.gateway.callers.origin(from, request.headers()),
         );
         let id = format!("{:016X}", self.next_id.fetch_add(1, Relaxed));
-        let mut sending = Sending {
+        let mut sending = ResponseBody {
             body: Body::empty(),
             call: call.clone(),
             activity,
@@ -96,12 +96,12 @@ impl Front {
             aborted: false,
         };
 
-        let waits_to_send = request.headers().contains_key("expect");
+        let expects_continue = request.headers().contains_key("expect");
         let is_empty = hyper::body::Body::is_end_stream(request.body());
         let (bucket, _) = self
             .gateway
             .hosts
-            .place(request.headers(), request.uri().path());
+            .bucket_and_key(request.headers(), request.uri().path());
 
         let admitted = if sending.method == Method::OPTIONS {
             call.sign_in(None).await
@@ -123,15 +123,18 @@ impl Front {
         };
 
         let mut response = match allowed {
-            Err(error) => conclude(&call, &id, Err(error)),
+            Err(error) => build_response(&call, &id, Err(error)),
             Ok(allowed) if sending.method == Method::OPTIONS => {
-                conclude(&call, &id, preflight(request.headers(), allowed))
+                build_response(&call, &id, preflight(request.headers(), allowed))
             }
             Ok(allowed) => {
                 let responding = Box::pin(self.clone().serve(request, call.clone(), id.clone()));
-                let mut response =
-                    keep_alive::respond(responding, call.is_long.notified(), keep_alive::INTERVAL)
-                        .await;
+                let mut response = keep_alive::respond(
+                    responding,
+                    call.long_operation_started.notified(),
+                    keep_alive::INTERVAL,
+                )
+                .await;
                 response.headers_mut().extend(allowed.unwrap_or_default());
                 response
             }
@@ -139,24 +142,24 @@ impl Front {
 
         let status = response.status().as_u16();
         let headers = response.headers_mut();
-        set(
+        append_header(
             headers,
             "vary",
             "Origin, Access-Control-Request-Method, Access-Control-Request-Headers",
         );
-        set(
+        append_header(
             headers,
             "content-security-policy",
             "sandbox; default-src 'none'",
         );
-        set(headers, "x-content-type-options", "nosniff");
-        set(headers, "x-amz-request-id", &id);
-        set(headers, "x-amz-bucket-region", &self.gateway.region);
+        append_header(headers, "x-content-type-options", "nosniff");
+        append_header(headers, "x-amz-request-id", &id);
+        append_header(headers, "x-amz-bucket-region", &self.gateway.region);
 
         // After a response without `100 Continue`, botocore misreads the next response on the same
         // connection.
-        if waits_to_send && (is_empty || status >= 300) {
-            set(headers, "connection", "close");
+        if expects_continue && (is_empty || status >= 300) {
+            append_header(headers, "connection", "close");
         }
 
         let declared = crate::conditions::header(headers, "content-length")
@@ -178,7 +181,7 @@ impl Front {
         call: Arc<Call>,
         id: String,
     ) -> Response<Body> {
-        conclude(&call, &id, self.dispatch(request, &call).await)
+        build_response(&call, &id, self.dispatch(request, &call).await)
     }
 
     async fn dispatch(
@@ -188,18 +191,21 @@ impl Front {
     ) -> S3Result<Response<Body>> {
         let (mut head, body) = request.into_parts();
         let query = Query::parse(head.uri.query().unwrap_or_default());
-        let (bucket, key) = self.gateway.hosts.place(&head.headers, head.uri.path());
+        let (bucket, key) = self
+            .gateway
+            .hosts
+            .bucket_and_key(&head.headers, head.uri.path());
         let is_form = s3::form::is_form(&head);
         let content = match (&head.method, key.as_deref()) {
-            _ if is_form => Content::Object,
-            (&Method::POST, _) if query.get("uploadId").is_some() => Content::Completion,
+            _ if is_form => BodyKind::Object,
+            (&Method::POST, _) if query.get("uploadId").is_some() => BodyKind::Completion,
             (&Method::PUT, Some(key))
                 if !key.is_empty() && !crate::read::is_about_metadata(&query) =>
             {
-                Content::Object
+                BodyKind::Object
             }
-            (&Method::PUT, _) if query.get("policy").is_some() => Content::Policy,
-            _ => Content::Xml,
+            (&Method::PUT, _) if query.get("policy").is_some() => BodyKind::Policy,
+            _ => BodyKind::Xml,
         };
 
         // The guard runs first, because the body is checked against headers that the guard adds.
@@ -230,7 +236,7 @@ impl Front {
         let wants_attributes = query.get("attributes").is_some();
         if matches!(head.method, Method::GET | Method::HEAD)
             && let Some(read) =
-                key.and_then(|key| Read::of(bucket, key, query, signed != Signed::Not))
+                key.and_then(|key| ReadRequest::of(bucket, key, query, signed != Signed::Not))
         {
             head.extensions.insert(read);
         }
@@ -254,7 +260,7 @@ impl Front {
 
 /// Builds the response for a result, and records its status. An error in the request body overrides
 /// the result.
-fn conclude(call: &Call, id: &str, result: S3Result<Response<Body>>) -> Response<Body> {
+fn build_response(call: &Call, id: &str, result: S3Result<Response<Body>>) -> Response<Body> {
     let result = call
         .body_error
         .lock()
@@ -277,8 +283,10 @@ fn conclude(call: &Call, id: &str, result: S3Result<Response<Body>>) -> Response
     response
 }
 
-fn preflight(asked: &HeaderMap, allowed: Option<HeaderMap>) -> S3Result<Response<Body>> {
-    if !asked.contains_key("origin") || !asked.contains_key(cors::REQUEST_METHOD) {
+fn preflight(request_headers: &HeaderMap, allowed: Option<HeaderMap>) -> S3Result<Response<Body>> {
+    if !request_headers.contains_key("origin")
+        || !request_headers.contains_key(cors::REQUEST_METHOD)
+    {
         return Err(s3_error!(
             InvalidRequest,
             "a preflight request needs Origin and Access-Control-Request-Method"
@@ -296,10 +304,10 @@ fn preflight(asked: &HeaderMap, allowed: Option<HeaderMap>) -> S3Result<Response
 }
 
 /// A response body. It exists from the start of the request, holds the request's memory, and logs the request when it is dropped.
-pub(crate) struct Sending {
+pub(crate) struct ResponseBody {
     body: Body,
     call: Arc<Call>,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
     id: String,
     method: Method,
     path: String,
@@ -310,7 +318,7 @@ pub(crate) struct Sending {
     aborted: bool,
 }
 
-impl hyper::body::Body for Sending {
+impl hyper::body::Body for ResponseBody {
     type Data = Bytes;
     type Error = StdError;
 
@@ -338,7 +346,7 @@ impl hyper::body::Body for Sending {
     }
 }
 
-impl Drop for Sending {
+impl Drop for ResponseBody {
     fn drop(&mut self) {
         /// The status that nginx logs for a client that left before the response.
         const CLIENT_LEFT: u16 = 499;

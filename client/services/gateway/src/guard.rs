@@ -4,9 +4,9 @@
 use http::HeaderMap;
 use s3s::{S3Result, s3_error};
 
-use crate::attributes::set;
+use crate::attributes::append_header;
 use crate::conditions::header;
-use crate::digests::{self, PREFIX};
+use crate::digests::{self, CHECKSUM_PREFIX};
 use crate::presign::MAX_PRESIGNED;
 use crate::query::Query;
 
@@ -14,7 +14,7 @@ use crate::query::Query;
 const MAX_HEADER_BYTES: usize = 32 << 10;
 const ALGORITHM: &str = "AWS4-HMAC-SHA256 ";
 /// The `x-amz-*` query parameters that belong to the signature, or do not affect what is stored.
-const PARAMETERS: [&str; 11] = [
+const NON_HEADER_PARAMETERS: [&str; 11] = [
     "algorithm",
     "content-sha256",
     "credential",
@@ -28,7 +28,7 @@ const PARAMETERS: [&str; 11] = [
     "user-agent",
 ];
 /// Prefixes of the headers that ask for an unsupported feature.
-pub(crate) const UNSUPPORTED: [(&str, &str); 7] = [
+pub(crate) const UNSUPPORTED_HEADERS: [(&str, &str); 7] = [
     ("x-amz-server-side-encryption", "server-side encryption"),
     (
         "x-amz-copy-source-server-side-encryption",
@@ -60,12 +60,12 @@ pub(crate) fn check(headers: &mut HeaderMap, query: &Query, region: &str) -> S3R
     };
 
     if signed != Signed::Not {
-        add_hoisted(headers, query)?;
+        copy_query_to_headers(headers, query)?;
     }
     check_features(headers).map(|()| signed)
 }
 
-fn add_hoisted(headers: &mut HeaderMap, query: &Query) -> S3Result {
+fn copy_query_to_headers(headers: &mut HeaderMap, query: &Query) -> S3Result {
     const MAX_PARAMETERS: usize = 256;
     if query.0.len() > MAX_PARAMETERS {
         return Err(s3_error!(
@@ -78,7 +78,7 @@ fn add_hoisted(headers: &mut HeaderMap, query: &Query) -> S3Result {
         let name = name.to_lowercase();
         let is_header = name.strip_prefix("x-amz-").map_or(
             matches!(name.as_str(), "content-type" | "content-md5"),
-            |rest| !PARAMETERS.contains(&rest),
+            |rest| !NON_HEADER_PARAMETERS.contains(&rest),
         );
         // The JavaScript SDK signs the checksum of an empty body into a URL that is meant for any body.
         if !is_header
@@ -89,7 +89,7 @@ fn add_hoisted(headers: &mut HeaderMap, query: &Query) -> S3Result {
         }
 
         if !headers.contains_key(&name) {
-            set(headers, &name, value);
+            append_header(headers, &name, value);
         }
         if !headers.get_all(&name).iter().eq([value.as_bytes()]) {
             return Err(s3_error!(
@@ -160,10 +160,10 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
 
     let scope: Vec<&str> = credential.unwrap_or_default().split('/').collect();
     // Clients ask for a bucket's region with a signature for the default region.
-    let is_right = |signed: &str| {
+    let is_accepted_region = |signed: &str| {
         signed == region || (signed == "us-east-1" && query.get("location").is_some())
     };
-    if !matches!(scope[..], [_, _, signed, "s3", _] if is_right(signed)) {
+    if !matches!(scope[..], [_, _, signed, "s3", _] if is_accepted_region(signed)) {
         return Err(s3_error!(
             AuthorizationHeaderMalformed,
             "the request must be signed for the service s3 in the region '{region}'"
@@ -219,7 +219,7 @@ pub(crate) fn check_features(headers: &HeaderMap) -> S3Result {
         if value.is_empty() || value.eq_ignore_ascii_case(b"false") {
             continue;
         }
-        match (name, name.strip_prefix(PREFIX)) {
+        match (name, name.strip_prefix(CHECKSUM_PREFIX)) {
             ("x-amz-storage-class", _) if value != b"STANDARD" => {
                 return unsupported(
                     "a storage class on upload; move objects with a lifecycle rule",
@@ -227,7 +227,7 @@ pub(crate) fn check_features(headers: &HeaderMap) -> S3Result {
             }
             (_, Some("mode" | "type" | "algorithm")) => {}
             (_, Some(name)) => _ = digests::algorithm(name)?,
-            _ => UNSUPPORTED
+            _ => UNSUPPORTED_HEADERS
                 .iter()
                 .filter(|(prefix, _)| name.starts_with(prefix))
                 .try_for_each(|(_, what)| unsupported(what))?,
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_counts_as_signed_only_under_its_exact_name() {
+    fn signed_header_name_must_match_exactly() {
         let passes = |signed: &str| {
             let authorization = format!(
                 "{ALGORITHM}Credential=k/d/r/s3/aws4_request, SignedHeaders={signed},Signature=0"

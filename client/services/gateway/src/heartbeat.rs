@@ -52,10 +52,10 @@ impl Heartbeat {
     pub(crate) async fn run(mut self) {
         let mut totals = VecDeque::from([(Instant::now(), Traffic::default())]);
         loop {
-            let total = self.gateway.observer.since(Traffic::default());
+            let total = self.gateway.observer.traffic_since(Traffic::default());
             totals.retain(|(at, _)| at.elapsed() < WINDOW);
             totals.push_back((Instant::now(), total));
-            let traffic = self.gateway.observer.since(totals[0].1);
+            let traffic = self.gateway.observer.traffic_since(totals[0].1);
 
             let identity =
                 Identity::load(&self.identity_dir).map(|identity| identity.peer().clone());

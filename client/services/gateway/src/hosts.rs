@@ -48,7 +48,7 @@ impl Hosts {
             .and_then(|host| host.split(':').next())
             .unwrap_or_default()
             .to_lowercase();
-        let (addressed, _) = self.place(headers, path);
+        let (addressed, _) = self.bucket_and_key(headers, path);
         let is_known = self.domain.as_ref() == Some(&host) || self.bucket(&host).is_some();
         if is_known
             || host.parse::<Ipv4Addr>().is_ok()
@@ -103,7 +103,11 @@ impl Hosts {
 
     /// Returns the bucket that a request addresses, and the key if a slash follows the bucket. `s3s` rejects a path
     /// that is not UTF-8.
-    pub(crate) fn place(&self, headers: &http::HeaderMap, path: &str) -> (String, Option<String>) {
+    pub(crate) fn bucket_and_key(
+        &self,
+        headers: &http::HeaderMap,
+        path: &str,
+    ) -> (String, Option<String>) {
         let path = percent_decode_str(path.strip_prefix('/').unwrap_or(path)).decode_utf8_lossy();
         match (
             header(headers, "host").and_then(|host| self.bucket(host)),

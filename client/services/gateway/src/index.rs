@@ -7,7 +7,7 @@ use futures_util::{StreamExt, stream};
 use s3s::{Body, S3Response, S3Result, s3_error};
 use wmall_proto::{BucketName, ObjectName};
 
-use crate::attributes::set;
+use crate::attributes::append_header;
 use crate::context::Call;
 use crate::error::IntoS3;
 use crate::presign::encode_path;
@@ -91,7 +91,7 @@ pub(crate) async fn index(
     let mut response = S3Response::new(crate::content::body(
         parts.map(|text: S3Result<String>| text.map(Bytes::from)),
     ));
-    set(
+    append_header(
         &mut response.headers,
         "content-type",
         "text/html; charset=utf-8",
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_cannot_become_markup_or_leave_the_directory() {
+    fn link_escapes_markup_and_stays_in_directory() {
         assert_eq!(
             link("javascript:\"<b>").unwrap(),
             "<a href=\"javascript%3A%22%3Cb%3E\">javascript:&quot;&lt;b&gt;</a>\n"

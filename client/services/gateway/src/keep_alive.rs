@@ -44,7 +44,7 @@ pub(crate) async fn respond(
 
     let parts = stream::iter([Bytes::from_static(DECLARATION)]).chain(rest);
     let mut response = Response::new(crate::content::body(parts.map(Ok::<_, Infallible>)));
-    crate::attributes::set(response.headers_mut(), "content-type", "application/xml");
+    crate::attributes::append_header(response.headers_mut(), "content-type", "application/xml");
     response
 }
 
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_late_error_follows_white_space_in_one_document() {
+    async fn late_error_follows_keep_alive_white_space() {
         let (finish, finished) = tokio::sync::oneshot::channel();
         let response = respond(
             Box::pin(async { finished.await.unwrap() }),

@@ -20,18 +20,18 @@ pub(crate) const RESUME_WAIT: Duration = Duration::from_secs(50);
 const SMALL_BYTES: u64 = 2 << 20;
 
 #[derive(Default)]
-struct Used {
+struct MemoryUsage {
     all: u64,
     anonymous: u64,
 }
 
-pub(crate) struct Memory {
+pub(crate) struct MemoryBudget {
     total: u64,
-    used: Mutex<Used>,
+    used: Mutex<MemoryUsage>,
     freed: Notify,
 }
 
-impl Memory {
+impl MemoryBudget {
     pub(crate) fn new(total: u64) -> Arc<Self> {
         Arc::new(Self {
             total,
@@ -40,7 +40,7 @@ impl Memory {
         })
     }
 
-    fn used(&self) -> MutexGuard<'_, Used> {
+    fn used(&self) -> MutexGuard<'_, MemoryUsage> {
         self.used.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -48,8 +48,8 @@ impl Memory {
         self.total - self.used().all
     }
 
-    pub(crate) fn share(self: &Arc<Self>, is_anonymous: bool) -> Arc<Share> {
-        Arc::new(Share {
+    pub(crate) fn share(self: &Arc<Self>, is_anonymous: bool) -> Arc<MemoryShare> {
+        Arc::new(MemoryShare {
             memory: self.clone(),
             is_anonymous,
             held: 0.into(),
@@ -59,8 +59,8 @@ impl Memory {
 }
 
 /// One caller's use of the budget.
-pub(crate) struct Share {
-    memory: Arc<Memory>,
+pub(crate) struct MemoryShare {
+    memory: Arc<MemoryBudget>,
     is_anonymous: bool,
     /// Bytes that the caller holds. Changed only under the lock of `memory`.
     held: AtomicU64,
@@ -69,33 +69,33 @@ pub(crate) struct Share {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Need {
+enum LeasePriority {
     /// The request can proceed without this memory. Spare leases leave most of a share for required
     /// leases.
     Spare,
     Required,
 }
 
-impl Share {
-    fn try_add(&self, bytes: u64, need: Need) -> bool {
+impl MemoryShare {
+    fn try_add(&self, bytes: u64, need: LeasePriority) -> bool {
         let mut used = self.memory.used();
         let Some(left) = (self.memory.total - used.all).checked_sub(bytes) else {
             return false;
         };
 
-        let most = left.saturating_mul(if bytes <= SMALL_BYTES { 7 } else { 3 });
+        let max_held = left.saturating_mul(if bytes <= SMALL_BYTES { 7 } else { 3 });
         let held = self.held.load(Relaxed) + bytes;
-        let of_group = if self.is_anonymous {
+        let held_by_group = if self.is_anonymous {
             used.anonymous + bytes
         } else {
             held
         };
         let fits = match need {
-            Need::Spare => of_group <= left / 2 && left >= self.memory.total / 8,
+            LeasePriority::Spare => held_by_group <= left / 2 && left >= self.memory.total / 8,
             // An address gets at most half of the anonymous share that other addresses leave
             // unused.
-            Need::Required if self.is_anonymous => of_group + 4 * held <= most,
-            Need::Required => held <= most,
+            LeasePriority::Required if self.is_anonymous => held_by_group + 4 * held <= max_held,
+            LeasePriority::Required => held <= max_held,
         };
 
         if fits {
@@ -113,14 +113,15 @@ impl Share {
             loop {
                 // Subscribe before the check, so that a release in between is not missed.
                 let freed = self.memory.freed.notified();
-                if self.try_add(bytes, Need::Required) {
+                if self.try_add(bytes, LeasePriority::Required) {
                     break;
                 }
                 freed.await;
             }
         };
 
-        let is_taken = bytes == 0 || bytes <= SMALL_BYTES && self.try_add(bytes, Need::Required);
+        let is_taken =
+            bytes == 0 || bytes <= SMALL_BYTES && self.try_add(bytes, LeasePriority::Required);
         if !is_taken && tokio::time::timeout(wait, taking).await.is_err() {
             return Err(s3_error!(
                 SlowDown,
@@ -135,8 +136,8 @@ impl Share {
     }
 
     /// Takes `bytes` only while the caller uses little of its share.
-    pub(crate) fn spare(self: &Arc<Self>, bytes: u64) -> Option<Lease> {
-        self.try_add(bytes, Need::Spare).then(|| Lease {
+    pub(crate) fn try_take_spare(self: &Arc<Self>, bytes: u64) -> Option<Lease> {
+        self.try_add(bytes, LeasePriority::Spare).then(|| Lease {
             share: self.clone(),
             bytes,
         })
@@ -145,7 +146,7 @@ impl Share {
 
 /// A part of the budget, which is returned on drop.
 pub(crate) struct Lease {
-    share: Arc<Share>,
+    share: Arc<MemoryShare>,
     bytes: u64,
 }
 
@@ -153,13 +154,13 @@ impl Lease {
     /// Resizes the lease, and returns whether that succeeded. The lease grows only by
     /// [spare](Share::spare) memory.
     pub(crate) fn resize(&mut self, bytes: u64) -> bool {
-        let Share {
+        let MemoryShare {
             memory,
             is_anonymous,
             held,
             ..
         } = &*self.share;
-        if bytes > self.bytes && !self.share.try_add(bytes - self.bytes, Need::Spare) {
+        if bytes > self.bytes && !self.share.try_add(bytes - self.bytes, LeasePriority::Spare) {
             return false;
         }
 
@@ -190,7 +191,7 @@ mod tests {
 
     const CHUNK: u64 = 4 << 20;
 
-    async fn exhaust(share: &Arc<Share>) -> Vec<Lease> {
+    async fn exhaust(share: &Arc<MemoryShare>) -> Vec<Lease> {
         let mut leases = Vec::new();
         while let Ok(lease) = share.take(CHUNK, Duration::from_millis(5)).await {
             leases.push(lease);
@@ -199,12 +200,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_busy_key_leaves_memory_for_other_keys_and_for_its_own_small_requests() {
-        let memory = Memory::new(1 << 30);
+    async fn busy_key_leaves_memory_for_other_requests() {
+        let memory = MemoryBudget::new(1 << 30);
         let busy = memory.share(false);
         let mut leases = exhaust(&busy).await;
         assert_eq!(leases.len(), 192);
-        assert!(busy.spare(1).is_none());
+        assert!(busy.try_take_spare(1).is_none());
         busy.take(SMALL_BYTES, Duration::ZERO).await.unwrap();
 
         assert_eq!(exhaust(&memory.share(false)).await.len(), 48);
@@ -215,8 +216,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn any_number_of_anonymous_addresses_leaves_a_quarter() {
-        let memory = Memory::new(1 << 30);
+    async fn anonymous_callers_leave_a_quarter_free() {
+        let memory = MemoryBudget::new(1 << 30);
         let mut leases = Vec::new();
         for _ in 0..20 {
             leases.push(exhaust(&memory.share(true)).await);

@@ -16,7 +16,7 @@ use wmall_transport::Identity;
 
 use crate::config::{Config, ConfigFile};
 use crate::context::Gateway;
-use crate::front::Front;
+use crate::front::Frontend;
 use crate::heartbeat::Heartbeat;
 use crate::observe::Observer;
 use crate::server;
@@ -123,7 +123,7 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
         tracing::info!(name = %config.name, listen = %config.listen, "gateway up");
         supervisor::ready();
         let limits = (connections, Duration::from_millis(config.drain_ms));
-        server::serve(listener, tls()?, Front::new(gateway), limits, shutdown).await;
+        server::serve(listener, tls()?, Frontend::new(gateway), limits, shutdown).await;
 
         drop(heartbeat);
         let _ = tokio::time::timeout(GOODBYE_TIMEOUT, store.report_gateway(None)).await;

@@ -14,7 +14,7 @@ use wmall_proto::{ChunkId, FileId, PoolId};
 
 use crate::content::SourceFile;
 use crate::error::IntoS3;
-use crate::memory::{self, Share};
+use crate::memory::{self, MemoryShare};
 
 /// Size of the cache in bytes. It holds the manifests of 8 TiB in chunks of 4 MiB.
 const CACHE_BYTES: u64 = 64 << 20;
@@ -45,23 +45,23 @@ impl Object {
 }
 
 #[derive(Clone)]
-struct BySize;
+struct SizeWeighter;
 
-impl Weighter<FileId, Arc<Manifest>> for BySize {
+impl Weighter<FileId, Arc<Manifest>> for SizeWeighter {
     fn weight(&self, _: &FileId, manifest: &Arc<Manifest>) -> u64 {
         size_of_val(manifest.chunks()) as u64 + 200
     }
 }
 
-pub(crate) struct Manifests {
-    cache: Cache<FileId, Arc<Manifest>, BySize>,
+pub(crate) struct ManifestCache {
+    cache: Cache<FileId, Arc<Manifest>, SizeWeighter>,
 }
 
-impl Manifests {
+impl ManifestCache {
     pub(crate) fn new() -> Self {
         // An estimate of one item gives one shard, which can hold a manifest as large as the cache.
         Self {
-            cache: Cache::with_weighter(1, CACHE_BYTES, BySize),
+            cache: Cache::with_weighter(1, CACHE_BYTES, SizeWeighter),
         }
     }
 
@@ -69,7 +69,7 @@ impl Manifests {
     pub(crate) async fn complete(
         &self,
         client: &Client,
-        memory: &Arc<Share>,
+        memory: &Arc<MemoryShare>,
         file: FilePage,
         pool: PoolId,
     ) -> S3Result<Arc<Manifest>> {

@@ -14,7 +14,7 @@ use wmall_runtime::metrics::{Metrics, MetricsError};
 /// Maximum number of log lines that wait for stdout. Further lines are dropped and counted.
 const LOG_QUEUE: usize = 4096;
 const METHODS: [&str; 6] = ["GET", "HEAD", "PUT", "POST", "DELETE", "other"];
-const CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
+const STATUS_CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
 
 /// One line of the access log. The query is left out, because it may hold a signature.
 #[derive(Serialize)]
@@ -44,7 +44,7 @@ pub(crate) struct Observer {
     aborted: IntCounter,
     failed: AtomicU64,
     throttled: AtomicU64,
-    dropped: IntCounter,
+    dropped_log_lines: IntCounter,
     log: Option<SyncSender<Access>>,
 }
 
@@ -68,7 +68,7 @@ impl Observer {
                 "wmall_gateway_responses_total",
                 "Responses, by status class.",
                 "status",
-                &CLASSES,
+                &STATUS_CLASSES,
             )?,
             seconds: metrics.times(
                 "wmall_gateway_request_seconds",
@@ -84,7 +84,7 @@ impl Observer {
                 "wmall_gateway_aborted_total",
                 "Responses that were cut off because data could not be read.",
             )?,
-            dropped: metrics.counter(
+            dropped_log_lines: metrics.counter(
                 "wmall_gateway_dropped_log_lines_total",
                 "Access log lines that stdout did not take in time.",
             )?,
@@ -96,9 +96,9 @@ impl Observer {
     }
 
     /// Returns the traffic since the totals in `earlier` were taken.
-    pub(crate) fn since(&self, earlier: Traffic) -> Traffic {
+    pub(crate) fn traffic_since(&self, earlier: Traffic) -> Traffic {
         Traffic {
-            requests: CLASSES
+            requests: STATUS_CLASSES
                 .iter()
                 .map(|class| self.responses.with_label_values(&[class]).get())
                 .sum::<u64>()
@@ -116,7 +116,7 @@ impl Observer {
             .find(|method| *method == access.method)
             .unwrap_or("other");
         self.responses
-            .with_label_values(&[CLASSES[usize::from(access.status / 100).clamp(2, 5) - 2]])
+            .with_label_values(&[STATUS_CLASSES[usize::from(access.status / 100).clamp(2, 5) - 2]])
             .inc();
         self.seconds
             .with_label_values(&[method])
@@ -133,7 +133,7 @@ impl Observer {
             .as_ref()
             .is_some_and(|log| log.try_send(access).is_err())
         {
-            self.dropped.inc();
+            self.dropped_log_lines.inc();
         }
     }
 }

@@ -9,16 +9,21 @@ use wmall_proto::versions::{
     check_tags,
 };
 
-use crate::attributes::{set, time};
+use crate::attributes::{append_header, time};
 use crate::conditions::header;
 use crate::query::Query;
 
-const TAGGING: &str = "x-amz-tagging";
-const MODE: &str = "x-amz-object-lock-mode";
-const UNTIL: &str = "x-amz-object-lock-retain-until-date";
-const HOLD: &str = "x-amz-object-lock-legal-hold";
+const TAGGING_HEADER: &str = "x-amz-tagging";
+const LOCK_MODE_HEADER: &str = "x-amz-object-lock-mode";
+const RETAIN_UNTIL_HEADER: &str = "x-amz-object-lock-retain-until-date";
+const LEGAL_HOLD_HEADER: &str = "x-amz-object-lock-legal-hold";
 /// The request headers that [`from_request`] reads.
-pub(crate) const HEADERS: [&str; 4] = [TAGGING, MODE, UNTIL, HOLD];
+pub(crate) const HEADERS: [&str; 4] = [
+    TAGGING_HEADER,
+    LOCK_MODE_HEADER,
+    RETAIN_UNTIL_HEADER,
+    LEGAL_HOLD_HEADER,
+];
 pub(crate) const DAY_MS: u64 = 86_400_000;
 
 pub(crate) fn millis(at: Timestamp) -> u64 {
@@ -98,8 +103,8 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
     };
 
     let retention = match (
-        get(MODE).map(parse_mode),
-        get(UNTIL).map(|date| Timestamp::parse(TimestampFormat::DateTime, date)),
+        get(LOCK_MODE_HEADER).map(parse_mode),
+        get(RETAIN_UNTIL_HEADER).map(|date| Timestamp::parse(TimestampFormat::DateTime, date)),
     ) {
         (None, None) => None,
         (Some(Some(mode)), Some(Ok(until))) => Some(Retention {
@@ -108,12 +113,12 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
         }),
         _ => return Err(invalid()),
     };
-    let legal_hold = get(HOLD)
+    let legal_hold = get(LEGAL_HOLD_HEADER)
         .map_or(Some(false), parse_hold)
         .ok_or_else(invalid)?;
 
     let tagging = headers
-        .get(TAGGING)
+        .get(TAGGING_HEADER)
         .map(|value| String::from_utf8_lossy(value.as_bytes()))
         .unwrap_or_default();
     Ok(Properties {
@@ -128,10 +133,10 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
 
 pub(crate) fn add_version(headers: &mut HeaderMap, id: Option<VersionId>, expiry: Option<&Expiry>) {
     id.into_iter()
-        .for_each(|id| set(headers, "x-amz-version-id", id.to_string()));
+        .for_each(|id| append_header(headers, "x-amz-version-id", id.to_string()));
     if let Some(Expiry { at_ms, rule }) = expiry {
         let date = httpdate::fmt_http_date(time(at_ms.next_multiple_of(1000)));
-        set(
+        append_header(
             headers,
             "x-amz-expiration",
             format!(
@@ -148,10 +153,10 @@ pub(crate) fn add_info(headers: &mut HeaderMap, info: &VersionInfo) {
     add_version(headers, info.id, info.expiry.as_ref());
 
     if !tags.is_empty() {
-        set(headers, "x-amz-tagging-count", tags.len().to_string());
+        append_header(headers, "x-amz-tagging-count", tags.len().to_string());
     }
     if info.moved_to.is_some() {
-        set(
+        append_header(
             headers,
             "x-amz-storage-class",
             storage_class(info.moved_to.as_ref()),
@@ -162,10 +167,10 @@ pub(crate) fn add_info(headers: &mut HeaderMap, info: &VersionInfo) {
         let mut date = Vec::new();
         let _ =
             Timestamp::from(time(retention.until_ms)).format(TimestampFormat::DateTime, &mut date);
-        set(headers, MODE, mode_name(retention.mode));
-        set(headers, UNTIL, date);
+        append_header(headers, LOCK_MODE_HEADER, mode_name(retention.mode));
+        append_header(headers, RETAIN_UNTIL_HEADER, date);
     }
     if lock.legal_hold {
-        set(headers, HOLD, "ON");
+        append_header(headers, LEGAL_HOLD_HEADER, "ON");
     }
 }

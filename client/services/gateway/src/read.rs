@@ -9,8 +9,8 @@ use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
 use wmall_client_store::Source;
 use wmall_proto::file::ObjectRecord;
 
-use crate::attributes::{CONTENT_HEADERS, etag_of, set, time};
-use crate::conditions::{Outcome, Validators, header};
+use crate::attributes::{CONTENT_HEADERS, append_header, etag_of, time};
+use crate::conditions::{ConditionOutcome, HttpValidators, header};
 use crate::content::Budget;
 use crate::context::{Call, bucket_name, version_ref};
 use crate::error::{IntoS3, with_headers};
@@ -35,14 +35,14 @@ pub(crate) fn is_about_metadata(query: &Query) -> bool {
 
 /// Marks a request that this module serves.
 #[derive(Clone)]
-pub(crate) struct Read {
+pub(crate) struct ReadRequest {
     bucket: String,
     key: String,
     query: Query,
     is_index: bool,
 }
 
-impl Read {
+impl ReadRequest {
     pub(crate) fn of(bucket: String, key: String, query: Query, is_signed: bool) -> Option<Self> {
         let is_index = !is_signed && query.0.is_empty() && (key.is_empty() || key.ends_with('/'));
         let is_object =
@@ -56,13 +56,13 @@ impl Read {
     }
 }
 
-/// The `s3s` route for requests that are marked with `Read`.
-pub(crate) struct Reads;
+/// The `s3s` route for requests that are marked with `ReadRequest`.
+pub(crate) struct ReadRoute;
 
 #[async_trait::async_trait]
-impl S3Route for Reads {
+impl S3Route for ReadRoute {
     fn is_match(&self, _: &Method, _: &Uri, _: &HeaderMap, extensions: &mut Extensions) -> bool {
-        extensions.get::<Read>().is_some()
+        extensions.get::<ReadRequest>().is_some()
     }
 
     async fn check_access(&self, request: &mut S3Request<Body>) -> S3Result {
@@ -87,7 +87,7 @@ impl S3Route for Reads {
         } = request;
         let call = Call::of(&extensions)?;
         let read = extensions
-            .remove::<Read>()
+            .remove::<ReadRequest>()
             .ok_or_else(|| s3_error!(InternalError))?;
 
         if read.is_index {
@@ -96,11 +96,11 @@ impl S3Route for Reads {
 
         let object = look_up(&call, &read).await?;
         let mut response = match (read.query.get("manifest"), read.query.get("proof")) {
-            (None, None) => download(&call, &read.query, (&method, &headers), &object).await?,
-            (_, chunk) => evidence(&call, &object, chunk).await?,
+            (None, None) => download(&call, &read.query, &method, &headers, &object).await?,
+            (_, chunk) => manifest_or_proof(&call, &object, chunk).await?,
         };
 
-        set(
+        append_header(
             &mut response.headers,
             "x-wmall-cid",
             object.record.file.to_string(),
@@ -109,7 +109,7 @@ impl S3Route for Reads {
     }
 }
 
-async fn look_up(call: &Call, read: &Read) -> S3Result<Object> {
+async fn look_up(call: &Call, read: &ReadRequest) -> S3Result<Object> {
     if read.bucket != CID_BUCKET {
         return call
             .object(
@@ -146,7 +146,7 @@ async fn look_up(call: &Call, read: &Read) -> S3Result<Object> {
 }
 
 /// Returns the manifest, or the proof of one chunk, as JSON.
-async fn evidence(
+async fn manifest_or_proof(
     call: &Call,
     Object { manifest, .. }: &Object,
     chunk: Option<&str>,
@@ -173,7 +173,7 @@ async fn evidence(
     };
 
     let mut response = S3Response::new(Body::from(json.to_string()));
-    set(&mut response.headers, "content-type", "application/json");
+    append_header(&mut response.headers, "content-type", "application/json");
     Ok(response)
 }
 
@@ -190,8 +190,8 @@ fn content_headers(
         .iter()
         .flat_map(|attributes| &attributes.headers);
     stored
-        .filter(|(name, _)| with_checksum || !name.starts_with(digests::PREFIX))
-        .for_each(|(name, value)| set(&mut headers, name, value));
+        .filter(|(name, _)| with_checksum || !name.starts_with(digests::CHECKSUM_PREFIX))
+        .for_each(|(name, value)| append_header(&mut headers, name, value));
 
     for name in CONTENT_HEADERS {
         let Some(value) = query.get(&format!("response-{name}")) else {
@@ -204,11 +204,11 @@ fn content_headers(
             ));
         }
         headers.remove(name);
-        set(&mut headers, name, value);
+        append_header(&mut headers, name, value);
     }
 
     if !headers.contains_key("content-type") {
-        set(&mut headers, "content-type", "application/octet-stream");
+        append_header(&mut headers, "content-type", "application/octet-stream");
     }
     Ok(headers)
 }
@@ -237,10 +237,12 @@ fn select_part(
         return Ok(0..object.record.size);
     };
 
-    set(headers, "x-amz-mp-parts-count", parts.len().to_string());
-    for name in digests::ALGORITHMS.map(|algorithm| format!("{}{algorithm}", digests::PREFIX)) {
+    append_header(headers, "x-amz-mp-parts-count", parts.len().to_string());
+    for name in
+        digests::ALGORITHMS.map(|algorithm| format!("{}{algorithm}", digests::CHECKSUM_PREFIX))
+    {
         if let (Some(_), Some(checksum)) = (headers.remove(&name), &part.checksum) {
-            set(headers, &name, checksum);
+            append_header(headers, &name, checksum);
         }
     }
     Ok(part.range.clone())
@@ -249,25 +251,26 @@ fn select_part(
 async fn download(
     call: &Arc<Call>,
     query: &Query,
-    (method, asked): (&Method, &HeaderMap),
+    method: &Method,
+    request_headers: &HeaderMap,
     object: &Object,
 ) -> S3Result<S3Response<Body>> {
     let etag = etag_of(object.attributes.as_ref(), object.record.file);
     let ObjectRecord {
         size, modified_ms, ..
     } = object.record;
-    let validators = Validators {
+    let validators = HttpValidators {
         etag: &etag,
         modified_ms,
     };
-    let outcome = validators.evaluate(asked, "");
-    let mut range = validators.range(asked, size);
+    let outcome = validators.evaluate(request_headers, "");
+    let mut range = validators.range(request_headers, size);
 
     // Send the checksum only with the whole object, because a client would compare it with a
     // partial or empty body.
-    let with_checksum = outcome == Outcome::Proceed
+    let with_checksum = outcome == ConditionOutcome::Proceed
         && range.is_none()
-        && header(asked, "x-amz-checksum-mode") == Some("ENABLED");
+        && header(request_headers, "x-amz-checksum-mode") == Some("ENABLED");
     let mut response = S3Response::with_headers(
         Body::empty(),
         content_headers(call, query, object, with_checksum)?,
@@ -286,46 +289,46 @@ async fn download(
     }
 
     properties::add_info(headers, &object.info);
-    set(headers, "etag", format!("\"{etag}\""));
-    set(
+    append_header(headers, "etag", format!("\"{etag}\""));
+    append_header(
         headers,
         "last-modified",
         httpdate::fmt_http_date(time(modified_ms)),
     );
-    set(headers, "accept-ranges", "bytes");
+    append_header(headers, "accept-ranges", "bytes");
 
     match (outcome, &range) {
-        (Outcome::Failed, _) => {
+        (ConditionOutcome::Failed, _) => {
             return Err(s3_error!(
                 PreconditionFailed,
                 "the object's ETag is \"{etag}\""
             ));
         }
-        (Outcome::NotModified, _) => {
+        (ConditionOutcome::NotModified, _) => {
             return Ok(S3Response {
                 status: Some(StatusCode::NOT_MODIFIED),
                 ..response
             });
         }
-        (Outcome::Proceed, Some(range)) if range.is_empty() => {
+        (ConditionOutcome::Proceed, Some(range)) if range.is_empty() => {
             return Err(with_headers(
                 s3_error!(InvalidRange, "the object has {size} bytes"),
                 &[("content-range", &format!("bytes */{size}"))],
             ));
         }
-        (Outcome::Proceed, Some(range)) => {
-            set(
+        (ConditionOutcome::Proceed, Some(range)) => {
+            append_header(
                 headers,
                 "content-range",
                 format!("bytes {}-{}/{size}", range.start, range.end - 1),
             );
             response.status = Some(StatusCode::PARTIAL_CONTENT);
         }
-        (Outcome::Proceed, None) => {}
+        (ConditionOutcome::Proceed, None) => {}
     }
 
     let range = range.unwrap_or(0..size);
-    set(
+    append_header(
         &mut response.headers,
         "content-length",
         (range.end - range.start).to_string(),

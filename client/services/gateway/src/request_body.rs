@@ -16,7 +16,7 @@ use s3s::stream::ByteStream;
 use s3s::{Body, S3Result, s3_error};
 use wmall_proto::ids::parse_hex;
 
-use crate::aws_chunked::{Framing, is_chunked};
+use crate::aws_chunked::{ChunkFramer, is_chunked};
 use crate::conditions::header;
 use crate::context::Call;
 use crate::digests::Digests;
@@ -31,7 +31,7 @@ const DISCARD_TIME: Duration = Duration::from_secs(2);
 
 /// What a request body holds.
 #[derive(PartialEq, Eq)]
-pub(crate) enum Content {
+pub(crate) enum BodyKind {
     /// An object or a part, which the operation's handler verifies.
     Object,
     /// XML, whose checksum headers describe the body.
@@ -52,20 +52,20 @@ struct XmlChecks {
 }
 
 impl XmlChecks {
-    fn new(headers: &HeaderMap, content: &Content) -> S3Result<Self> {
+    fn new(headers: &HeaderMap, content: &BodyKind) -> S3Result<Self> {
         let md5_only = || {
             headers
                 .get("content-md5")
                 .map(|md5| (http::HeaderName::from_static("content-md5"), md5.clone()))
         };
         let digests = match content {
-            Content::Completion => Digests::new(&md5_only().into_iter().collect(), None)?,
+            BodyKind::Completion => Digests::new(&md5_only().into_iter().collect(), None)?,
             _ => Digests::new(headers, None)?,
         };
 
         let expected_sha256 = header(headers, "x-amz-content-sha256").and_then(parse_hex);
         Ok(Self {
-            text: (*content != Content::Policy).then(Vec::new),
+            text: (*content != BodyKind::Policy).then(Vec::new),
             digests,
             sha256: digest::Context::new(&digest::SHA256),
             expected_sha256,
@@ -85,10 +85,10 @@ impl XmlChecks {
     }
 }
 
-struct Reader {
+struct BodyReader {
     /// `None` after the end or an error.
     body: Option<Body>,
-    framing: Option<Framing>,
+    framing: Option<ChunkFramer>,
     xml: Option<XmlChecks>,
     /// Bytes that were received and checked.
     ready: VecDeque<Bytes>,
@@ -101,7 +101,7 @@ struct Reader {
     reserved: u64,
 }
 
-impl Reader {
+impl BodyReader {
     async fn next(&mut self) -> S3Result<Option<Bytes>> {
         while self.ready.is_empty() && self.body.is_some() {
             self.receive().await?;
@@ -160,7 +160,7 @@ impl Reader {
         let needed = self
             .framing
             .as_ref()
-            .map_or(0, Framing::buffer_bytes)
+            .map_or(0, ChunkFramer::buffer_bytes)
             .next_multiple_of(64 << 10);
         if needed > self.reserved {
             self.call.reserve(needed - self.reserved).await?;
@@ -170,7 +170,7 @@ impl Reader {
     }
 }
 
-impl Drop for Reader {
+impl Drop for BodyReader {
     fn drop(&mut self) {
         if let Some(mut body) = self.body.take().filter(|_| self.is_sending) {
             wmall_tasks::spawn(tokio::time::timeout(DISCARD_TIME, async move {
@@ -185,7 +185,7 @@ impl Drop for Reader {
 pub(crate) fn bounded(
     body: Incoming,
     headers: &HeaderMap,
-    content: &Content,
+    content: &BodyKind,
     call: Arc<Call>,
 ) -> S3Result<Body> {
     let body = Body::from(body);
@@ -193,10 +193,10 @@ pub(crate) fn bounded(
         return Ok(Body::empty());
     }
 
-    let is_xml = *content != Content::Object && !is_chunked(headers);
-    let mut reader = Reader {
+    let is_xml = *content != BodyKind::Object && !is_chunked(headers);
+    let mut reader = BodyReader {
         body: Some(body),
-        framing: Framing::of(headers),
+        framing: ChunkFramer::of(headers),
         xml: None,
         call,
         reserved: 0,

@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 use wmall_runtime::Shutdown;
 use wmall_runtime::tls::Tls;
 
-use crate::front::{Activity, Front};
+use crate::front::{ConnectionActivity, Frontend};
 use crate::write_timeout::WriteTimeout;
 
 pub(crate) const MAX_CONNECTIONS: usize = 4096;
@@ -34,7 +34,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 pub(crate) async fn serve(
     listener: TcpListener,
     mut tls: Option<Tls>,
-    front: Front,
+    front: Frontend,
     (limit, drain): (usize, Duration),
     shutdown: Shutdown,
 ) {
@@ -83,7 +83,7 @@ pub(crate) async fn serve(
 }
 
 /// Returns whether another connection fits, after closing the oldest idle one if necessary.
-fn make_room(open: &mut VecDeque<Weak<Activity>>, limit: usize) -> bool {
+fn make_room(open: &mut VecDeque<Weak<ConnectionActivity>>, limit: usize) -> bool {
     if open.len() >= limit {
         open.retain(|activity| activity.strong_count() > 0);
     }
@@ -100,8 +100,8 @@ fn make_room(open: &mut VecDeque<Weak<Activity>>, limit: usize) -> bool {
 }
 
 struct Connection {
-    front: Arc<Front>,
-    activity: Arc<Activity>,
+    front: Arc<Frontend>,
+    activity: Arc<ConnectionActivity>,
     from: IpAddr,
     shutdown: Shutdown,
 }

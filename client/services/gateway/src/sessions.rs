@@ -33,12 +33,12 @@ pub(crate) struct Session {
 type Lookup = Option<(Instant, Arc<Session>)>;
 
 #[derive(Default)]
-struct Entry {
+struct CachedKey {
     last: std::sync::Mutex<Lookup>,
     looking_up: Mutex<()>,
 }
 
-impl Entry {
+impl CachedKey {
     fn last(&self) -> MutexGuard<'_, Lookup> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -54,7 +54,7 @@ impl Entry {
 pub(crate) struct Sessions {
     store: Client,
     pub(crate) anonymous: Client,
-    keys: Cache<KeyId, Arc<Entry>>,
+    keys: Cache<KeyId, Arc<CachedKey>>,
     lookups: Arc<Semaphore>,
 }
 
@@ -87,7 +87,7 @@ impl Sessions {
     fn look_up(
         &self,
         id: KeyId,
-        entry: Arc<Entry>,
+        entry: Arc<CachedKey>,
     ) -> impl Future<Output = S3Result<Arc<Session>>> + use<> {
         let store = self.store.clone();
         let lookups = self.lookups.clone();

@@ -12,7 +12,7 @@ use data_encoding::BASE64;
 use http::request::Parts;
 use s3s::{S3Result, s3_error};
 
-use crate::accepted::has;
+use crate::accepted::is_listed_in;
 use crate::conditions::header;
 use crate::context::Call;
 use crate::presign::MAX_PRESIGNED;
@@ -20,11 +20,11 @@ use crate::query::Query;
 
 const MAX_SKEW: Duration = Duration::from_secs(900);
 const CREDENTIALS: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];
-const SIGNED: &str = "accelerate acl analytics cors delete inventory lifecycle location logging metrics notification object-lock \
+const SIGNED_PARAMETERS: &str = "accelerate acl analytics cors delete inventory lifecycle location logging metrics notification object-lock \
                       partNumber policy replication requestPayment response-* restore tagging torrent uploadId uploads \
                       versionId versioning versions website";
 /// Parameters that page through a listing, or that are signed as headers.
-const HARMLESS: &str = "AWSAccessKeyId Expires Signature content-md5 content-type continuation-token delimiter encoding-type \
+const HARMLESS_PARAMETERS: &str = "AWSAccessKeyId Expires Signature content-md5 content-type continuation-token delimiter encoding-type \
                         fetch-owner key-marker list-type marker max-* part-number-marker prefix start-after upload-id-marker \
                         version-id-marker x-amz-*";
 
@@ -35,7 +35,7 @@ pub(crate) fn is_valid(secret: &str, message: &[u8], signature: &str) -> bool {
         .is_ok_and(|tag| hmac::verify(&key, message, &tag).is_ok())
 }
 
-struct Claim<'a> {
+struct ClaimedSignature<'a> {
     key: &'a str,
     signature: &'a str,
     /// The date or the expiry, as it is signed.
@@ -44,7 +44,7 @@ struct Claim<'a> {
 
 /// Extracts the signature from the query or the `Authorization` header, and checks its expiry or
 /// date.
-fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
+fn parse_signature<'a>(head: &'a Parts, query: &'a Query) -> S3Result<ClaimedSignature<'a>> {
     let now = SystemTime::now();
     let in_header = header(&head.headers, "authorization")
         .map(|value| value.strip_prefix("AWS ")?.rsplit_once(':'));
@@ -61,7 +61,7 @@ fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
                 ));
             }
 
-            Ok(Claim {
+            Ok(ClaimedSignature {
                 key,
                 signature,
                 time,
@@ -85,7 +85,7 @@ fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
                 ));
             }
 
-            Ok(Claim {
+            Ok(ClaimedSignature {
                 key,
                 signature,
                 time: if is_amz { "" } else { date },
@@ -101,7 +101,11 @@ fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
 /// Returns the signed parameters in canonical form, which is the last part of the string to sign.
 fn signed_query(query: &Query) -> S3Result<String> {
     let mut signed = BTreeMap::new();
-    for (name, value) in query.0.iter().filter(|(name, _)| !has(HARMLESS, name)) {
+    for (name, value) in query
+        .0
+        .iter()
+        .filter(|(name, _)| !is_listed_in(HARMLESS_PARAMETERS, name))
+    {
         let pair = if value.is_empty() {
             name.clone()
         } else {
@@ -110,11 +114,13 @@ fn signed_query(query: &Query) -> S3Result<String> {
 
         // Reject a value that embeds a signed parameter: it would give the same string to sign as
         // two separate parameters.
-        let hides_another = pair
-            .split('&')
-            .skip(1)
-            .any(|rest| has(SIGNED, rest.split('=').next().unwrap_or_default()));
-        if !has(SIGNED, name)
+        let hides_another = pair.split('&').skip(1).any(|rest| {
+            is_listed_in(
+                SIGNED_PARAMETERS,
+                rest.split('=').next().unwrap_or_default(),
+            )
+        });
+        if !is_listed_in(SIGNED_PARAMETERS, name)
             || name.contains('=')
             || hides_another
             || signed.insert(name, pair).is_some()
@@ -136,11 +142,11 @@ fn signed_query(query: &Query) -> S3Result<String> {
 /// Verifies the signature, records the caller's session, and removes the signature from the
 /// request.
 pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Result {
-    let Claim {
+    let ClaimedSignature {
         key,
         signature,
         time,
-    } = claim(head, query)?;
+    } = parse_signature(head, query)?;
     if header(&head.headers, "x-amz-content-sha256")
         .is_some_and(|value| value != "UNSIGNED-PAYLOAD")
     {
@@ -185,7 +191,7 @@ pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Re
     let parameters = signed_query(query)?;
 
     let session = call.gateway.sessions.get(key).await?;
-    let signs = |end: &str| {
+    let is_valid_with_suffix = |end: &str| {
         is_valid(
             &session.secret,
             &[
@@ -197,7 +203,7 @@ pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Re
         )
     };
     // botocore signs a bucket's path with a final slash that it does not send.
-    if !(signs("") || path.matches('/').count() == 1 && signs("/")) {
+    if !(is_valid_with_suffix("") || path.matches('/').count() == 1 && is_valid_with_suffix("/")) {
         return Err(s3_error!(
             SignatureDoesNotMatch,
             "check the secret key; a URL with Signature V2 also signs Content-Type, so presign with the type that is sent, or with Signature V4"
@@ -227,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_parameter_that_selects_an_operation_is_signed_or_rejected() {
+    fn operation_parameter_is_signed_or_rejected() {
         let signed = |query| signed_query(&Query::parse(query)).ok();
         assert_eq!(
             signed("uploadId=u&prefix=a&partNumber=1&acl").unwrap(),

@@ -12,10 +12,10 @@ const MAX_PATH_BYTES: usize = 512;
 
 /// XML to add at the end of a response's root element. `s3s` itself groups elements by name.
 #[derive(Clone)]
-pub(crate) struct Children(pub(crate) String);
+pub(crate) struct ExtraChildren(pub(crate) String);
 
 pub(crate) fn append_children(response: &mut http::Response<Body>) {
-    if let Some(Children(children)) = response.extensions_mut().remove()
+    if let Some(ExtraChildren(children)) = response.extensions_mut().remove()
         && let Some(xml) = response.body().bytes()
         && let Some(end) = xml.iter().rposition(|byte| *byte == b'<')
     {
@@ -50,7 +50,7 @@ pub(crate) fn check(body: &[u8]) -> S3Result {
 
     for_each_path(text, |path| {
         if understood.is_empty() {
-            for_each_path(&written_back(path, text)?, |known| {
+            for_each_path(&round_trip(path, text)?, |known| {
                 understood.insert(known.to_string());
                 Ok(())
             })?;
@@ -71,16 +71,16 @@ pub(crate) fn check(body: &[u8]) -> S3Result {
 }
 
 /// Parses a document as the `s3s` type for its `root` element, and serialises it again.
-fn written_back(root: &str, text: &str) -> S3Result<String> {
-    fn through<T: Serialize + for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<String> {
+fn round_trip(root: &str, text: &str) -> S3Result<String> {
+    fn round_trip_as<T: Serialize + for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<String> {
         let document = read::<T>(text)?;
         write(|out| document.serialize(out))
     }
 
     match root {
-        "/AccessControlPolicy" => through::<dto::AccessControlPolicy>(text),
-        "/CompleteMultipartUpload" => through::<dto::CompletedMultipartUpload>(text),
-        "/CORSConfiguration" => through::<dto::CORSConfiguration>(text),
+        "/AccessControlPolicy" => round_trip_as::<dto::AccessControlPolicy>(text),
+        "/CompleteMultipartUpload" => round_trip_as::<dto::CompletedMultipartUpload>(text),
+        "/CORSConfiguration" => round_trip_as::<dto::CORSConfiguration>(text),
         "/CreateBucketConfiguration" => {
             let supported = dto::CreateBucketConfiguration {
                 bucket: None,
@@ -89,14 +89,16 @@ fn written_back(root: &str, text: &str) -> S3Result<String> {
             };
             write(|out| supported.serialize(out))
         }
-        "/Delete" => through::<dto::Delete>(text),
-        "/LegalHold" => through::<dto::ObjectLockLegalHold>(text),
-        "/LifecycleConfiguration" => through::<dto::BucketLifecycleConfiguration>(text),
-        "/ObjectLockConfiguration" => through::<dto::ObjectLockConfiguration>(text),
-        "/PublicAccessBlockConfiguration" => through::<dto::PublicAccessBlockConfiguration>(text),
-        "/Retention" => through::<dto::ObjectLockRetention>(text),
-        "/Tagging" => through::<dto::Tagging>(text),
-        "/VersioningConfiguration" => through::<dto::VersioningConfiguration>(text),
+        "/Delete" => round_trip_as::<dto::Delete>(text),
+        "/LegalHold" => round_trip_as::<dto::ObjectLockLegalHold>(text),
+        "/LifecycleConfiguration" => round_trip_as::<dto::BucketLifecycleConfiguration>(text),
+        "/ObjectLockConfiguration" => round_trip_as::<dto::ObjectLockConfiguration>(text),
+        "/PublicAccessBlockConfiguration" => {
+            round_trip_as::<dto::PublicAccessBlockConfiguration>(text)
+        }
+        "/Retention" => round_trip_as::<dto::ObjectLockRetention>(text),
+        "/Tagging" => round_trip_as::<dto::Tagging>(text),
+        "/VersioningConfiguration" => round_trip_as::<dto::VersioningConfiguration>(text),
         _ => Err(s3_error!(
             MalformedXML,
             "no request takes the document {root}"

@@ -18,13 +18,13 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName};
 use crate::envelope::{Envelope, MAX_TEXT};
 use crate::error::{MailCode, Result, error, invalid};
 use crate::protocol::{Contacts, Page, Relation, Thread};
-use crate::rules::Usage;
+use crate::rules::DailyUsage;
 
 /// The prefix of the objects that a lifecycle rule must expire.
 pub const MESSAGES_PREFIX: &str = "messages/";
-const PAGE: u32 = 50;
-const MAX_OBJECT: u64 = 1 << 20;
-const ATTEMPTS: usize = 12;
+const PAGE_SIZE: u32 = 50;
+const MAX_OBJECT_BYTES: u64 = 1 << 20;
+const MAX_UPDATE_ATTEMPTS: usize = 12;
 /// The most objects that one message creates: five copies and two quota counters.
 const OBJECTS_PER_MESSAGE: usize = 7;
 
@@ -78,7 +78,7 @@ fn disclosed_id(name: &ObjectName) -> Option<&str> {
 }
 
 /// The messages, contacts and quota counters of all accounts.
-pub(crate) struct Boxes {
+pub(crate) struct MailStore {
     pub(crate) store: Client,
     pub(crate) bucket: BucketName,
     /// Striped locks that serialise the updates of an object, so that they conflict only with other
@@ -93,12 +93,12 @@ fn is_conflict(failed: &ClientError) -> bool {
     )
 }
 
-fn object(name: &str) -> Result<ObjectName> {
+fn parse_object_name(name: &str) -> Result<ObjectName> {
     name.parse()
         .map_err(|_| invalid("this is not a position in a list of messages"))
 }
 
-impl Boxes {
+impl MailStore {
     pub(crate) fn new(store: Client, bucket: BucketName) -> Self {
         Self {
             store,
@@ -119,7 +119,7 @@ impl Boxes {
         )?;
 
         rules.retain(|rule| rule.action == Action::Expire);
-        let is_final = !versioning.keeps_deleted(&found.rules);
+        let deletes_permanently = !versioning.keeps_deleted(&found.rules);
         let keeps_contacts = rules
             .iter()
             .all(|rule| rule.objects.prefix.starts_with(MESSAGES_PREFIX));
@@ -129,7 +129,7 @@ impl Boxes {
             .filter(|rule| rule.objects.prefix == MESSAGES_PREFIX)
             .map(|rule| rule.objects.older_than_ms);
 
-        ages.min().filter(|_| is_final && keeps_contacts).ok_or_else(|| {
+        ages.min().filter(|_| deletes_permanently && keeps_contacts).ok_or_else(|| {
             let hint = format!(
                 "its operator gives it no undelete period, retention, versioning or other expiry, and runs `wmall bucket \
                  lifecycle set {bucket} messages --prefix {MESSAGES_PREFIX} --older-than 90d --expire`"
@@ -167,7 +167,7 @@ impl Boxes {
     async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<(Option<T>, Condition)> {
         let (bytes, condition) = self
             .store
-            .read_for_update(&self.bucket, &object(name)?, MAX_OBJECT)
+            .read_for_update(&self.bucket, &parse_object_name(name)?, MAX_OBJECT_BYTES)
             .await?;
         let corrupt = |_| {
             error(
@@ -193,7 +193,7 @@ impl Boxes {
         condition: Condition,
     ) -> Result<bool> {
         let options = PutOptions {
-            object: Some((self.bucket.clone(), object(name)?)),
+            object: Some((self.bucket.clone(), parse_object_name(name)?)),
             condition,
             ..PutOptions::default()
         };
@@ -216,11 +216,11 @@ impl Boxes {
         name: &str,
         change: impl Fn(&mut T) -> Result<()>,
     ) -> Result<()> {
-        let _turn = self.locks[usize::from(blake3::hash(name.as_bytes()).as_bytes()[0])]
+        let _guard = self.locks[usize::from(blake3::hash(name.as_bytes()).as_bytes()[0])]
             .lock()
             .await;
 
-        for _ in 0..ATTEMPTS {
+        for _ in 0..MAX_UPDATE_ATTEMPTS {
             let (value, condition) = self.read::<T>(name).await?;
             let mut value = value.unwrap_or_default();
             change(&mut value)?;
@@ -250,10 +250,14 @@ impl Boxes {
             .is_empty())
     }
 
-    pub(crate) async fn spend(&self, counter: impl std::fmt::Display, quota: u32) -> Result<()> {
+    pub(crate) async fn spend_quota(
+        &self,
+        counter: impl std::fmt::Display,
+        quota: u32,
+    ) -> Result<()> {
         self.update(
             &format!("{MESSAGES_PREFIX}quotas/{counter}"),
-            |usage: &mut Usage| usage.spend(now_ms(), quota),
+            |usage: &mut DailyUsage| usage.spend(now_ms(), quota),
         )
         .await
     }
@@ -266,7 +270,7 @@ impl Boxes {
             .unwrap_or_default())
     }
 
-    pub(crate) async fn relate(
+    pub(crate) async fn set_relation(
         &self,
         owner: &AccountId,
         other: AccountId,
@@ -287,7 +291,12 @@ impl Boxes {
     async fn remove(&self, name: &str) -> Result<()> {
         match self
             .store
-            .remove(self.bucket.clone(), object(name)?, Condition::None, false)
+            .remove(
+                self.bucket.clone(),
+                parse_object_name(name)?,
+                Condition::None,
+                false,
+            )
             .await
         {
             Err(missing) if missing.code() == ErrorCode::NotFound => Ok(()),
@@ -302,7 +311,7 @@ impl Boxes {
     ) -> Result<Vec<AccountId>> {
         let prefix = format!("followers/{owner}/");
         let after = after
-            .map(|last| object(&format!("{prefix}{last}")))
+            .map(|last| parse_object_name(&format!("{prefix}{last}")))
             .transpose()?;
         let (entries, _) = self
             .store
@@ -325,11 +334,11 @@ impl Boxes {
         let oldest_ms = now_ms().saturating_sub(self.lifetime_ms().await?);
         let prefix = folder.prefix(owner);
         let after = after
-            .map(|last| object(&format!("{prefix}{last}")))
+            .map(|last| parse_object_name(&format!("{prefix}{last}")))
             .transpose()?;
         let (mut entries, has_more) = self
             .store
-            .list(self.bucket.clone(), prefix.clone(), after, PAGE)
+            .list(self.bucket.clone(), prefix.clone(), after, PAGE_SIZE)
             .await?;
 
         // Clients merge the disclosed copies of a message only within a page, so do not split those

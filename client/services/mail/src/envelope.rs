@@ -15,7 +15,7 @@ use crate::error::{MailCode, Result, error, invalid};
 
 /// Maximum length of a message in bytes.
 pub const MAX_TEXT: usize = 4096;
-const SALT: usize = 16;
+const SALT_BYTES: usize = 16;
 const HPKE_OVERHEAD: usize = 48;
 const MAX_COPIES: usize = 3;
 
@@ -67,7 +67,7 @@ impl Envelope {
             ));
         }
 
-        let salted = [&random::bytes::<SALT>(), text.as_bytes()].concat();
+        let salted = [&random::bytes::<SALT_BYTES>(), text.as_bytes()].concat();
         let digest = Hex(blake3::hash(&salted).into());
         let mut this = Self {
             header,
@@ -124,7 +124,7 @@ impl Envelope {
             && self
                 .copies
                 .iter()
-                .all(|copy| copy.0.len() <= HPKE_OVERHEAD + SALT + MAX_TEXT)
+                .all(|copy| copy.0.len() <= HPKE_OVERHEAD + SALT_BYTES + MAX_TEXT)
             && self.signature[..]
                 .try_into()
                 .is_ok_and(|signature| Zip215.check(&self.key.0, &self.id().0, &signature))
@@ -132,7 +132,7 @@ impl Envelope {
 
     /// Returns the salt and the text from the first copy that one of `keys` decrypts and that
     /// matches the digest.
-    fn salted(&self, keys: &[ReaderKey]) -> Option<Vec<u8>> {
+    fn decrypt_salted_text(&self, keys: &[ReaderKey]) -> Option<Vec<u8>> {
         let id = self.is_valid().then(|| self.id().0)?;
         let mut opened = keys.iter().flat_map(|key| {
             self.copies
@@ -143,12 +143,12 @@ impl Envelope {
     }
 
     pub(crate) fn open(&self, keys: &[ReaderKey]) -> Option<String> {
-        Some(String::from_utf8_lossy(self.salted(keys)?.get(SALT..)?).into())
+        Some(String::from_utf8_lossy(self.decrypt_salted_text(keys)?.get(SALT_BYTES..)?).into())
     }
 
     /// Returns the same message for another reader.
     pub(crate) fn resealed(&self, keys: &[ReaderKey], reader: ReaderId) -> Option<Self> {
-        self.with_readers(&self.salted(keys)?, &[reader])
+        self.with_readers(&self.decrypt_salted_text(keys)?, &[reader])
     }
 }
 
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_readers_open_a_message_and_none_can_change_it() {
+    fn message_is_confidential_and_tamper_proof() {
         let key = KeyFile::of_seed([1; 32]);
         let [shop, arbiter] = [(); 2].map(|()| [ReaderKey::generate()]);
         let from = key.account();
@@ -184,22 +184,22 @@ mod tests {
             sealed.open(&shop)
         );
 
-        let lie = [&[0; SALT][..], b"all is well"].concat();
+        let forged = [&[0; SALT_BYTES][..], b"all is well"].concat();
         assert_eq!(
             sealed
-                .with_readers(&lie, &[arbiter[0].id()])
+                .with_readers(&forged, &[arbiter[0].id()])
                 .unwrap()
                 .open(&arbiter),
             None
         );
 
         let rehashed = Envelope {
-            digest: Hex(blake3::hash(&lie).into()),
+            digest: Hex(blake3::hash(&forged).into()),
             ..sealed.clone()
         };
         assert_eq!(
             rehashed
-                .with_readers(&lie, &[arbiter[0].id()])
+                .with_readers(&forged, &[arbiter[0].id()])
                 .unwrap()
                 .open(&arbiter),
             None

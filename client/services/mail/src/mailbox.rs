@@ -20,9 +20,9 @@ use crate::protocol::{Call, Contacts, Page, Relation, Thread};
 use crate::remote::ServiceUrl;
 
 /// The age at which a session is renewed. A session expires after five minutes.
-const RENEW: Duration = Duration::from_secs(240);
+const SESSION_RENEWAL_AGE: Duration = Duration::from_secs(240);
 /// Maximum number of pages in a disclosure.
-const MAX_PAGES: usize = 200;
+const MAX_DISCLOSURE_PAGES: usize = 200;
 
 /// A decrypted message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -119,11 +119,11 @@ impl<'a> Mailbox<'a> {
         .body()
     }
 
-    async fn token(&self) -> Result<String> {
+    async fn session_token(&self) -> Result<String> {
         let mut session = self.session.lock().await;
         if let Some((token, _)) = session
             .as_ref()
-            .filter(|(_, since)| since.elapsed() < RENEW)
+            .filter(|(_, since)| since.elapsed() < SESSION_RENEWAL_AGE)
         {
             return Ok(token.clone());
         }
@@ -149,13 +149,13 @@ impl<'a> Mailbox<'a> {
     /// Makes a call, and retries once with a new session after a temporary error or a denial,
     /// because a restarted service has lost its sessions. Every call is safe to repeat.
     async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T> {
-        match self.service.call(&self.token().await?, &call).await {
+        match self.service.call(&self.session_token().await?, &call).await {
             Err(failed) if failed.is_temporary() || failed.kind() == Some(MailCode::Denied) => {
                 *self.session.lock().await = None
             }
             result => return result,
         }
-        self.service.call(&self.token().await?, &call).await
+        self.service.call(&self.session_token().await?, &call).await
     }
 
     async fn reader(&self, account: &AccountId) -> Result<Option<ReaderId>> {
@@ -190,7 +190,7 @@ impl<'a> Mailbox<'a> {
                 let Order {
                     buyer, merchant, ..
                 } = self.chain.mall_order(id).await?.order;
-                let of_shop = self
+                let shop_reader = self
                     .chain
                     .latest_entry(&SHOPS, &merchant)
                     .await?
@@ -203,13 +203,13 @@ impl<'a> Mailbox<'a> {
                     [merchant, buyer]
                 };
                 others.extend(
-                    of_shop
+                    shop_reader
                         .is_none()
                         .then_some(merchant)
                         .into_iter()
                         .chain([buyer]),
                 );
-                readers.extend(of_shop);
+                readers.extend(shop_reader);
             }
         }
 
@@ -256,10 +256,10 @@ impl<'a> Mailbox<'a> {
                 }
                 None => true,
             });
-        page.envelopes.retain(|one| {
-            one.is_valid()
-                && (one.header.order > 0
-                    || [one.header.from, one.header.to].contains(&self.account))
+        page.envelopes.retain(|envelope| {
+            envelope.is_valid()
+                && (envelope.header.order > 0
+                    || [envelope.header.from, envelope.header.to].contains(&self.account))
         });
         Ok(page)
     }
@@ -347,7 +347,7 @@ impl<'a> Mailbox<'a> {
 
         let mut count = 0;
         let mut after = None;
-        for _ in 0..MAX_PAGES {
+        for _ in 0..MAX_DISCLOSURE_PAGES {
             let Page { envelopes, next } = self.page(Some(Thread::Order(order)), after).await?;
             for envelope in envelopes {
                 let Some(envelope) = envelope.resealed(&self.keys, reader) else {

@@ -26,7 +26,7 @@ pub struct ServiceUrl {
 
 /// The response of `/app/config`: the service's chain and clock, and the values needed to sign in.
 #[derive(Deserialize)]
-pub(crate) struct Config {
+pub(crate) struct ServiceConfig {
     pub(crate) chain: Hex,
     pub(crate) time_ms: u64,
     nonce: String,
@@ -121,13 +121,13 @@ impl ServiceUrl {
             .await
     }
 
-    pub(crate) async fn config(&self) -> Result<Config> {
+    pub(crate) async fn config(&self) -> Result<ServiceConfig> {
         self.fetch(self.http.get(format!("{}/app/config", self.origin)))
             .await
     }
 
     /// Signs in, and returns the session's token.
-    pub(crate) async fn sign_in(&self, config: &Config, key: &KeyFile) -> Result<String> {
+    pub(crate) async fn sign_in(&self, config: &ServiceConfig, key: &KeyFile) -> Result<String> {
         let challenge = challenge(&self.origin, &config.nonce);
         let (_, response) = sign_challenge(&challenge, key, &key.account()).unwrap_or_default();
         let form = form_urlencoded::Serializer::new(String::new())

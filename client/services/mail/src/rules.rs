@@ -15,12 +15,12 @@ pub(crate) const PAIR_QUOTA: u32 = 50;
 const MAX_CONTACTS: usize = 2000;
 
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Usage {
+pub(crate) struct DailyUsage {
     day: u64,
     count: u32,
 }
 
-impl Usage {
+impl DailyUsage {
     /// Counts one write against `quota`. A counter dated tomorrow is kept, so that two services
     /// whose clocks differ do not reset each other's counts.
     pub(crate) fn spend(&mut self, now_ms: u64, quota: u32) -> Result<()> {
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_block_overrides_every_consent() {
+    fn block_overrides_every_consent() {
         let sender = AccountId([1; 32]);
         let mut contacts = Contacts::default();
 
@@ -107,8 +107,8 @@ mod tests {
     }
 
     #[test]
-    fn a_quota_restarts_each_day_and_survives_wrong_clocks() {
-        let mut usage = Usage::default();
+    fn quota_resets_daily_and_survives_wrong_clocks() {
+        let mut usage = DailyUsage::default();
         let results = [5, 5, 5, 6, 5, 6, 900, 7, 7].map(|day| usage.spend(day * DAY_MS, 2).is_ok());
         assert_eq!(
             results,

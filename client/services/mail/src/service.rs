@@ -19,13 +19,13 @@ use wmall_ledger::AccountId;
 use wmall_proto::BucketName;
 use wmall_proto::rpc::Condition;
 
-use crate::boxes::{Boxes, Folder};
+use crate::boxes::{Folder, MailStore};
 use crate::envelope::{Envelope, Header, Sealed};
 use crate::error::{MailCode, MailError, Result, error, invalid};
 use crate::protocol::{Call, Relation, Thread};
 use crate::rules::{ACCOUNT_QUOTA, MEMBER_QUOTA, PAIR_QUOTA};
 
-const MAX_CALLS: usize = 128;
+const MAX_CONCURRENT_CALLS: usize = 128;
 const MAX_SKEW_MS: u64 = 10 * 60_000;
 /// Shorter than a client's timeout, so that the client learns the cause.
 const CALL_TIMEOUT: Duration = Duration::from_secs(25);
@@ -35,7 +35,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// The mailbox service.
 pub struct MailService {
     chain: Arc<ChainClient>,
-    boxes: Boxes,
+    boxes: MailStore,
     calls: Semaphore,
     health: Mutex<Option<(Instant, Result<()>)>>,
 }
@@ -48,8 +48,8 @@ fn denied(reason: &str) -> MailError {
     )
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let late = |_| {
+async fn with_call_timeout<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let timed_out = |_| {
         error(
             MailCode::Timeout,
             "the mailbox service gets no response from the store or the chain",
@@ -58,7 +58,7 @@ async fn in_time<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     };
     tokio::time::timeout(CALL_TIMEOUT, work)
         .await
-        .map_err(late)?
+        .map_err(timed_out)?
 }
 
 impl MailService {
@@ -67,8 +67,8 @@ impl MailService {
     pub fn new(chain: Arc<ChainClient>, store: Client, bucket: BucketName) -> Self {
         Self {
             chain,
-            boxes: Boxes::new(store, bucket),
-            calls: Semaphore::new(MAX_CALLS),
+            boxes: MailStore::new(store, bucket),
+            calls: Semaphore::new(MAX_CONCURRENT_CALLS),
             health: Mutex::default(),
         }
     }
@@ -87,7 +87,7 @@ impl MailService {
             return result.clone();
         }
 
-        let result = in_time(self.boxes.probe()).await;
+        let result = with_call_timeout(self.boxes.probe()).await;
         health.insert((Instant::now(), result)).1.clone()
     }
 
@@ -97,7 +97,7 @@ impl MailService {
     ///
     /// See [`MailError::code`].
     pub async fn serve(&self, caller: AccountId, call: Call) -> Result<Value> {
-        let _place = self.calls.try_acquire().map_err(|_| {
+        let _permit = self.calls.try_acquire().map_err(|_| {
             error(
                 MailCode::Busy,
                 "too many calls are in progress",
@@ -113,7 +113,7 @@ impl MailService {
             ));
         }
 
-        let result = in_time(self.dispatch(caller, call)).await;
+        let result = with_call_timeout(self.dispatch(caller, call)).await;
         if let Err(failed) = &result
             && (failed.is_temporary()
                 || matches!(failed.kind(), Some(MailCode::BadConfig | MailCode::Refused)))
@@ -157,9 +157,9 @@ impl MailService {
                 // Contacts have their own counter, so that an account that has used up its message
                 // quota can still block others.
                 self.boxes
-                    .spend(format!("{caller}-contacts"), self.quota(caller).await?)
+                    .spend_quota(format!("{caller}-contacts"), self.quota(caller).await?)
                     .await?;
-                json!(self.boxes.relate(&caller, other, relation).await?)
+                json!(self.boxes.set_relation(&caller, other, relation).await?)
             }
             Call::Followers { after } => json!(self.boxes.followers(&caller, after).await?),
             Call::PutAddress { merchant, data } => {
@@ -213,13 +213,14 @@ impl MailService {
         account: AccountId,
         thread: Option<Thread>,
     ) -> Result<()> {
-        let may = caller == account
+        let is_allowed = caller == account
             || self.acts_for(caller, account).await?
                 && match thread {
                     Some(Thread::Order(id)) => self.order(caller, id).await?.merchant == account,
                     other => other.is_none(),
                 };
-        may.then_some(())
+        is_allowed
+            .then_some(())
             .ok_or_else(|| denied("this key does not act for the account in this thread"))
     }
 
@@ -282,7 +283,7 @@ impl MailService {
         } else {
             Some(self.order(caller, order).await?)
         };
-        let is_own = order.as_ref().map_or(from == caller, |order| {
+        let parties_match_thread = order.as_ref().map_or(from == caller, |order| {
             [from, to]
                 == if caller == order.buyer {
                     [order.buyer, order.merchant]
@@ -290,7 +291,7 @@ impl MailService {
                     [order.merchant, order.buyer]
                 }
         });
-        if !is_own {
+        if !parties_match_thread {
             return Err(denied(
                 "the sender or the recipient does not belong to this thread",
             ));
@@ -300,13 +301,13 @@ impl MailService {
             let thread = order
                 .as_ref()
                 .map_or(Thread::With(other), |order| Thread::Order(order.id));
-            let of_staff = order
+            let staff_folder = order
                 .as_ref()
                 .filter(|order| order.merchant == owner)
                 .map(|_| Folder::Shop);
             let folders = [Folder::All, Folder::Thread(thread)]
                 .into_iter()
-                .chain(of_staff);
+                .chain(staff_folder);
             Vec::from_iter(folders.map(|folder| folder.name(&owner, envelope)))
         };
         let received = copies(to, from);
@@ -351,7 +352,7 @@ impl MailService {
     /// Applies the recipient's rules and the quotas. Also makes the sender follow the recipient, if
     /// a reply would otherwise be rejected.
     async fn admit(&self, from: AccountId, to: AccountId, has_order: bool) -> Result<()> {
-        let (_, quota, contacts, own) = tokio::try_join!(
+        let (_, quota, contacts, sender_contacts) = tokio::try_join!(
             self.boxes.lifetime_ms(),
             self.quota(from),
             self.boxes.contacts(&to),
@@ -371,8 +372,8 @@ impl MailService {
             ));
         }
 
-        contacts.admit(&from, has_order || self.is_open(from, to).await?)?;
-        if own.blocked.contains(&to) {
+        contacts.admit(&from, has_order || self.needs_no_consent(from, to).await?)?;
+        if sender_contacts.blocked.contains(&to) {
             return Err(error(
                 MailCode::Blocked,
                 "you have blocked this account",
@@ -380,17 +381,23 @@ impl MailService {
             ));
         }
 
-        self.boxes.spend(format!("{from}-{to}"), PAIR_QUOTA).await?;
-        self.boxes.spend(from, quota).await?;
+        self.boxes
+            .spend_quota(format!("{from}-{to}"), PAIR_QUOTA)
+            .await?;
+        self.boxes.spend_quota(from, quota).await?;
 
-        if has_order || own.admit(&to, self.is_open(to, from).await?).is_ok() {
+        if has_order
+            || sender_contacts
+                .admit(&to, self.needs_no_consent(to, from).await?)
+                .is_ok()
+        {
             return Ok(());
         }
-        self.boxes.relate(&from, to, Relation::Follow).await
+        self.boxes.set_relation(&from, to, Relation::Follow).await
     }
 
     /// Returns whether `from` may write to `to` without being followed.
-    async fn is_open(&self, from: AccountId, to: AccountId) -> Result<bool> {
+    async fn needs_no_consent(&self, from: AccountId, to: AccountId) -> Result<bool> {
         let customer = Query::Customer {
             merchant: from,
             buyer: to,
@@ -446,7 +453,7 @@ impl MailService {
         }
 
         self.boxes
-            .spend(format!("{party}-disclosures"), MEMBER_QUOTA)
+            .spend_quota(format!("{party}-disclosures"), MEMBER_QUOTA)
             .await?;
         for folder in [thread, Folder::All] {
             self.boxes
@@ -486,7 +493,7 @@ impl MailService {
         }
         match self
             .boxes
-            .spend(format!("{buyer}-addresses"), ACCOUNT_QUOTA)
+            .spend_quota(format!("{buyer}-addresses"), ACCOUNT_QUOTA)
             .await
         {
             // A full mailbox must not stop orders.

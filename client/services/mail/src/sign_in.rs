@@ -5,14 +5,14 @@ use wmall_chain_api::{Hex, KeyFile};
 use wmall_ledger::{AccountId, encode};
 use wmall_rbft::{Checker, PublicKey, Signer, Zip215};
 
-const MARK: &str = "/login#";
+const NONCE_SEPARATOR: &str = "/login#";
 
 /// Returns the challenge of the explorer at `url`.
 pub fn challenge(url: &str, nonce: &str) -> String {
-    format!("{url}{MARK}{nonce:.32}")
+    format!("{url}{NONCE_SEPARATOR}{nonce:.32}")
 }
 
-fn signed(challenge: &str, account: &AccountId) -> [u8; 32] {
+fn sign_in_digest(challenge: &str, account: &AccountId) -> [u8; 32] {
     blake3::derive_key("wmall 2026 sign-in v1", &encode(&(challenge, account)))
 }
 
@@ -24,12 +24,12 @@ pub fn sign_challenge<'a>(
     account: &AccountId,
 ) -> Option<(&'a str, String)> {
     let challenge = challenge.trim();
-    let (url, nonce) = challenge.split_once(MARK)?;
+    let (url, nonce) = challenge.split_once(NONCE_SEPARATOR)?;
     let is_valid = url.starts_with("http")
         && nonce.len() == 32
         && challenge.bytes().all(|byte| byte.is_ascii_graphic());
 
-    let signature = key.signer().sign(&signed(challenge, account));
+    let signature = key.signer().sign(&sign_in_digest(challenge, account));
     let [first, second] =
         [signature.first_chunk()?, signature.last_chunk()?].map(|half| Hex(*half));
     is_valid.then(|| {
@@ -58,6 +58,6 @@ pub fn check_response(challenge: &str, response: &str) -> Option<(AccountId, Pub
     let account = AccountId(account);
     let signature = [first, second].concat().try_into().ok()?;
     Zip215
-        .check(&key, &signed(challenge, &account), &signature)
+        .check(&key, &sign_in_digest(challenge, &account), &signature)
         .then_some((account, key))
 }

@@ -26,13 +26,13 @@ pub struct ChainExtent {
     pub highest: u64,
 }
 
-struct File<'a> {
+struct ArchiveFile<'a> {
     side: &'a Side,
     name: String,
     parsed: ArchiveName,
 }
 
-impl File<'_> {
+impl ArchiveFile<'_> {
     /// Reads a certificate file. Returns no bytes if the file is missing or too large.
     async fn read(&self) -> Result<Vec<u8>> {
         let Some(object) = self
@@ -58,14 +58,14 @@ impl File<'_> {
 }
 
 /// Returns the highest certified block for which all earlier blocks and epoch files exist.
-async fn last_complete(files: &[File<'_>]) -> Result<Option<u64>> {
+async fn last_complete_block(files: &[ArchiveFile<'_>]) -> Result<Option<u64>> {
     let of = |kind| files.iter().filter(move |file| file.parsed.kind == kind);
     let proofs = BTreeMap::from_iter(of(Kind::Checkpoint).map(|file| (file.parsed.last.0, file)));
     let epochs = BTreeSet::from_iter(of(Kind::Epoch).map(|file| file.parsed.last.0));
 
     let mut reached = BTreeSet::new();
     let mut sealed = 0;
-    for File { parsed, .. } in of(Kind::Segment).chain(of(Kind::Tail)) {
+    for ArchiveFile { parsed, .. } in of(Kind::Segment).chain(of(Kind::Tail)) {
         if parsed.first.0 == sealed + 1 && proofs.contains_key(&parsed.last.0) {
             reached.insert(parsed.last.0);
             if parsed.kind == Kind::Segment {
@@ -107,7 +107,7 @@ pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<Chain
             if !listed.is_current {
                 continue;
             }
-            files.extend(listed.name.parse().map(|parsed| File {
+            files.extend(listed.name.parse().map(|parsed| ArchiveFile {
                 side,
                 name: listed.name,
                 parsed,
@@ -122,7 +122,7 @@ pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<Chain
             "name the copies of both of the chain's buckets",
         )
     };
-    let complete = last_complete(&files).await?.ok_or_else(none)?;
+    let complete = last_complete_block(&files).await?.ok_or_else(none)?;
 
     let mut highest = complete;
     let mut excluded = BTreeSet::new();

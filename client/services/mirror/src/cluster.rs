@@ -18,12 +18,12 @@ use wmall_proto::versions::{
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError, codec};
 
 use crate::object::{
-    Change, Content, Listed, MAX_VERSIONS, Object, Preparation, Reader, Result, Settings, Status,
-    Version, check_sealed, choose_keyring, error,
+    Change, Content, ListingEntry, MAX_VERSIONS, Object, PrepareOptions, Reader, Result, Settings,
+    SideStatus, Version, check_sealed, choose_keyring, error,
 };
-use crate::plan::Rules;
+use crate::plan::PassRules;
 
-const PAGE: u32 = 1000;
+const PAGE_SIZE: u32 = 1000;
 /// How long copies stay protected after a metadata restore, if the cluster's feature level is too
 /// low to record mirror passes.
 const UNRECORDED_GUARD_MS: u64 = 7 * 86_400_000;
@@ -36,7 +36,7 @@ pub(crate) struct ClusterBucket {
     keeps_origins: AtomicBool,
 }
 
-fn found<T>(result: Result<T>) -> Result<Option<T>> {
+fn none_if_not_found<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(why) if why.code() == ErrorCode::NotFound => Ok(None),
         result => result.map(Some),
@@ -45,7 +45,7 @@ fn found<T>(result: Result<T>) -> Result<Option<T>> {
 
 /// Adds to a `Denied` error what the mirror needed the access for, and a hint. Other errors are
 /// unchanged.
-fn explained(why: ClientError, need: &str, hint: &str) -> ClientError {
+fn explain_denial(why: ClientError, need: &str, hint: &str) -> ClientError {
     if why.code() == ErrorCode::Denied {
         error(ErrorCode::Denied, format!("{need}: {why}"), hint)
     } else {
@@ -78,7 +78,7 @@ fn version_of(record: VersionRecord, is_undated: bool) -> Version {
     }
 }
 
-async fn fill(writer: &mut ObjectWriter, mut content: Content<'_>) -> Result<()> {
+async fn write_content(writer: &mut ObjectWriter, mut content: Content<'_>) -> Result<()> {
     while let Some(bytes) = content.try_next().await? {
         writer.write(&bytes).await?;
     }
@@ -114,7 +114,7 @@ impl ClusterBucket {
             .client
             .unreconciled_before_ms(self.bucket.clone(), mirror);
         // The destination of a dry run may not exist.
-        let before_ms = found(asking.await)?.unwrap_or(0);
+        let before_ms = none_if_not_found(asking.await)?.unwrap_or(0);
 
         let is_recent =
             wmall_runtime::clock::now_ms() < before_ms.saturating_add(UNRECORDED_GUARD_MS);
@@ -140,12 +140,12 @@ impl ClusterBucket {
     }
 
     /// Returns the state of this side as a destination.
-    async fn status(&self, settings: Settings) -> Result<Status> {
+    async fn status(&self, settings: Settings) -> Result<SideStatus> {
         let cluster = self.client.status().await?;
         let keeps_origins = cluster.feature_level >= WHOLE_COPIES;
         self.keeps_origins.store(keeps_origins, Relaxed);
 
-        Ok(Status {
+        Ok(SideStatus {
             directory: self.prefix.clone(),
             has_history: keeps_origins && settings.versioning.is_enabled(),
             stores_locks: matches!(settings.versioning, Versioning::Locking(_)),
@@ -157,7 +157,7 @@ impl ClusterBucket {
 
     /// Returns the state of this side as a source. A prefix without objects is an error, because it
     /// is probably mistyped.
-    pub(crate) async fn source_status(&self) -> Result<Status> {
+    pub(crate) async fn source_status(&self) -> Result<SideStatus> {
         let status = self.status(self.settings().await?).await?;
         if !self.prefix.is_empty()
             && self
@@ -174,25 +174,25 @@ impl ClusterBucket {
             ));
         }
 
-        Ok(Status {
+        Ok(SideStatus {
             has_history: status.settings.versioning != Versioning::Off,
             ..status
         })
     }
 
-    pub(crate) async fn prepare(&self, wanted: &Preparation<'_>) -> Result<Status> {
+    pub(crate) async fn prepare(&self, wanted: &PrepareOptions<'_>) -> Result<SideStatus> {
         check_sealed(wanted.source, self.bucket.as_str(), &self.prefix)?;
 
         let source = &wanted.source.settings;
         let current = match self.settings().await {
             Err(why) if wanted.must_exist => return Err(why),
-            settings => found(settings)?,
+            settings => none_if_not_found(settings)?,
         };
         let current = match current {
             Some(current) => current,
             None if wanted.is_dry_run => source.clone(),
             None => self.create(wanted).await.map_err(|why| {
-                explained(
+                explain_denial(
                     why,
                     &format!("cannot create bucket {} at the destination", self.bucket),
                     "have its operator create the bucket",
@@ -210,7 +210,7 @@ impl ClusterBucket {
                 .set_raw_keyring(self.bucket.clone(), current.keyring.as_deref(), keyring)
                 .await;
             stored.map_err(|why| {
-                explained(
+                explain_denial(
                     why,
                     "cannot store the sealed bucket's keyring at the destination",
                     "have its operator grant that scope",
@@ -221,7 +221,7 @@ impl ClusterBucket {
         self.status(current).await
     }
 
-    async fn create(&self, wanted: &Preparation<'_>) -> Result<Settings> {
+    async fn create(&self, wanted: &PrepareOptions<'_>) -> Result<Settings> {
         let source = &wanted.source.settings;
         self.client
             .create_bucket(self.bucket.clone(), wanted.pool, source.rules)
@@ -258,20 +258,21 @@ impl ClusterBucket {
                 return Result::Ok(None);
             };
             let (page, more) =
-                found(self.client.version_records(listing.clone()).await)?.unwrap_or_default();
+                none_if_not_found(self.client.version_records(listing.clone()).await)?
+                    .unwrap_or_default();
 
             if let Some(last) = page.last() {
                 listing.after = Some(last.name.clone());
                 listing.after_version = Some(last.id);
-                listing.limit = PAGE.min(8 * listing.limit);
+                listing.limit = PAGE_SIZE.min(8 * listing.limit);
             }
             Ok(Some((stream::iter(page).map(Ok), more.then_some(listing))))
         });
         pages.try_flatten().boxed()
     }
 
-    pub(crate) fn list(&self) -> BoxStream<'_, Result<Listed>> {
-        let records = self.records(self.prefix.clone(), PAGE).fuse();
+    pub(crate) fn list(&self) -> BoxStream<'_, Result<ListingEntry>> {
+        let records = self.records(self.prefix.clone(), PAGE_SIZE).fuse();
         let names = stream::try_unfold((records, None), move |(mut records, next)| async move {
             let latest: Option<VersionRecord> = if next.is_some() {
                 next
@@ -289,14 +290,14 @@ impl ClusterBucket {
                 next = records.try_next().await?;
             }
 
-            let listed = Listed {
+            let listed = ListingEntry {
                 name: latest
                     .name
                     .as_str()
                     .strip_prefix(&self.prefix)
                     .unwrap_or_default()
                     .into(),
-                version: hasher.finalize().to_string(),
+                fingerprint: hasher.finalize().to_string(),
                 is_current: latest.content.is_some(),
                 is_empty: latest
                     .content
@@ -372,7 +373,7 @@ impl ClusterBucket {
                 .client
                 .repair_writer(file, copy.chunk_size, pool, Some(place))
                 .await?;
-            fill(&mut writer, source.open(original).await?).await?;
+            write_content(&mut writer, source.open(original).await?).await?;
             writer
                 .finish(Purpose::Repair, Attributes::default())
                 .await?;
@@ -394,13 +395,13 @@ impl ClusterBucket {
             ..PutOptions::default()
         };
         let mut writer = self.client.raw_writer(options, object.cid).await?;
-        fill(&mut writer, source.open(object).await?).await?;
+        write_content(&mut writer, source.open(object).await?).await?;
         Ok(writer)
     }
 
     pub(crate) async fn apply(
         &self,
-        rules: &Rules,
+        rules: &PassRules,
         name: &str,
         changes: &[Change],
         source: &dyn Reader,
@@ -418,9 +419,11 @@ impl ClusterBucket {
                 }
                 Change::Relabel(copy, wanted) => self.relabel(name, copy, wanted).await?,
                 Change::Delete(copy) => {
-                    _ = found(self.change(name, Some(copy.id), delete(copy)).await)?
+                    _ = none_if_not_found(self.change(name, Some(copy.id), delete(copy)).await)?
                 }
-                Change::Remove(copy) => _ = found(self.change(name, None, delete(copy)).await)?,
+                Change::Remove(copy) => {
+                    _ = none_if_not_found(self.change(name, None, delete(copy)).await)?
+                }
             }
         }
         Ok(())
@@ -441,7 +444,7 @@ impl ClusterBucket {
 
     async fn add(
         &self,
-        rules: &Rules,
+        rules: &PassRules,
         name: &ObjectName,
         original: &Version,
         condition: Condition,

@@ -8,9 +8,9 @@ use wmall_kv::{Changes, Store};
 use wmall_runtime::FolderLock;
 use wmall_runtime::view::{Buffered, OnDisk, SledStore};
 
-use crate::object::Listed;
+use crate::object::ListingEntry;
 
-pub(crate) struct Index {
+pub(crate) struct MatchIndex {
     store: Buffered<SledStore>,
     _lock: FolderLock,
 }
@@ -19,11 +19,11 @@ fn digest(text: &str) -> Vec<u8> {
     [b"o", &blake3::hash(text.as_bytes()).as_bytes()[..15]].concat()
 }
 
-fn versions(source: &Listed, copy: &str) -> Vec<u8> {
-    digest(&format!("whole\n{}\n{copy}", source.version))
+fn digest_of_versions(source: &ListingEntry, copy: &str) -> Vec<u8> {
+    digest(&format!("whole\n{}\n{copy}", source.fingerprint))
 }
 
-impl Index {
+impl MatchIndex {
     /// Opens the index of the mirror `name`, unless the cache cannot be written or another process uses the index.
     pub(crate) fn open(cache: &Path, name: &str) -> Option<Self> {
         let directory = cache.join(format!(
@@ -42,14 +42,15 @@ impl Index {
         })
     }
 
-    pub(crate) fn matches(&self, source: &Listed, copy: &str) -> bool {
-        self.store.get(&digest(&source.name)).ok().flatten() == Some(versions(source, copy))
+    pub(crate) fn matches(&self, source: &ListingEntry, copy: &str) -> bool {
+        self.store.get(&digest(&source.name)).ok().flatten()
+            == Some(digest_of_versions(source, copy))
     }
 
-    pub(crate) fn add(&self, source: &Listed, copy: &str) {
+    pub(crate) fn add(&self, source: &ListingEntry, copy: &str) {
         let _ = self.store.apply_owned(Changes::from([(
             digest(&source.name),
-            Some(versions(source, copy)),
+            Some(digest_of_versions(source, copy)),
         )]));
     }
 

@@ -5,16 +5,16 @@
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt, TryStreamExt};
 
-use crate::object::{Listed, Result};
+use crate::object::{ListingEntry, Result};
 
 /// A name's entries in the two listings. At least one is set.
-pub(crate) type Pair = (Option<Listed>, Option<Listed>);
+pub(crate) type Pair = (Option<ListingEntry>, Option<ListingEntry>);
 
 pub(crate) fn paired(
-    listings: [BoxStream<'_, Result<Listed>>; 2],
+    listings: [BoxStream<'_, Result<ListingEntry>>; 2],
 ) -> impl Stream<Item = Result<Pair>> {
     stream::try_unfold(
-        listings.map(|listing| (listing.fuse(), None::<Listed>)),
+        listings.map(|listing| (listing.fuse(), None::<ListingEntry>)),
         |mut sides| async {
             for (listing, head) in &mut sides {
                 if head.is_none() {

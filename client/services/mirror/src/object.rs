@@ -20,11 +20,11 @@ pub(crate) fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> C
 
 /// An entry of a listing.
 #[derive(Debug, Clone)]
-pub(crate) struct Listed {
+pub(crate) struct ListingEntry {
     /// The name without the side's prefix.
     pub(crate) name: String,
     /// A fingerprint that changes whenever one of the name's versions changes.
-    pub(crate) version: String,
+    pub(crate) fingerprint: String,
     pub(crate) is_empty: bool,
     /// False if the name has only noncurrent versions and delete markers.
     pub(crate) is_current: bool,
@@ -142,7 +142,7 @@ pub(crate) struct Settings {
 
 /// The state of a side at the start of a pass.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Status {
+pub(crate) struct SideStatus {
     pub(crate) settings: Settings,
     /// The side's prefix within its bucket or, on an S3 service, within the mirror.
     pub(crate) directory: String,
@@ -155,8 +155,8 @@ pub(crate) struct Status {
 }
 
 /// The options for preparing a destination for a pass.
-pub(crate) struct Preparation<'a> {
-    pub(crate) source: &'a Status,
+pub(crate) struct PrepareOptions<'a> {
+    pub(crate) source: &'a SideStatus,
     /// The pool of a bucket that is created.
     pub(crate) pool: Option<&'a wmall_proto::PoolName>,
     pub(crate) keeps_newer: bool,
@@ -205,7 +205,7 @@ fn check_keyring(name: &str, current: Option<&[u8]>, next: Option<&[u8]>) -> Res
 
 /// Rejects copying a sealed bucket to another bucket name or prefix. The names of a sealed object
 /// and of its bucket are authenticated with its content, so the copy would be unreadable.
-pub(crate) fn check_sealed(source: &Status, bucket: &str, directory: &str) -> Result<()> {
+pub(crate) fn check_sealed(source: &SideStatus, bucket: &str, directory: &str) -> Result<()> {
     let Settings { name, keyring, .. } = &source.settings;
     if keyring.is_none() || name == bucket && source.directory == directory {
         return Ok(());

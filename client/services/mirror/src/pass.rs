@@ -11,18 +11,18 @@ use wmall_proto::health::MirrorReport;
 use wmall_proto::{ErrorCode, PoolName};
 use wmall_runtime::clock::now_ms;
 
-use crate::index::Index;
+use crate::index::MatchIndex;
 use crate::listing::{Pair, paired};
-use crate::object::{Change, Listed, Object, Preparation, Result, Version, cid_of, error};
-use crate::plan::{Conflict, IfNewer, Plan, Rules, plan};
+use crate::object::{Change, ListingEntry, Object, PrepareOptions, Result, Version, cid_of, error};
+use crate::plan::{Conflict, IfNewer, NamePlan, PassRules, plan};
 use crate::s3::{PART_BYTES, nested_mirror};
 use crate::side::Side;
 use crate::summary::{MirrorSummary, Omissions};
 
 /// Objects that are compared or copied at the same time.
-const CONCURRENT: usize = 32;
+const CONCURRENT_OBJECTS: usize = 32;
 /// Objects of at least `PART_BYTES` that are copied at the same time.
-const LARGE: u64 = 4;
+const CONCURRENT_LARGE_OBJECTS: u64 = 4;
 const MAX_REPORTED_NAME: usize = 180;
 /// After this many failures in a row, a pass checks that both sides still respond.
 const FAILURES_PER_CHECK: u64 = 32;
@@ -54,7 +54,7 @@ pub struct MirrorOptions {
 
 /// The result of a pass for one name, or the sum for all names.
 #[derive(Default)]
-struct Outcome {
+struct PassOutcome {
     summary: MirrorSummary,
     /// Number of removals that wait for the end of the pass.
     removals: usize,
@@ -70,7 +70,7 @@ pub struct Mirror {
     destination: Side,
     name: String,
     options: MirrorOptions,
-    index: Option<Index>,
+    index: Option<MatchIndex>,
     /// Limits the transfers in flight. Each takes one permit per byte, up to `PART_BYTES`.
     window: Semaphore,
 }
@@ -111,7 +111,7 @@ impl Mirror {
             .cache
             .as_ref()
             .filter(|_| !options.verify && !options.repair)
-            .and_then(|cache| Index::open(cache, &name));
+            .and_then(|cache| MatchIndex::open(cache, &name));
 
         Ok(Self {
             excluded: BTreeSet::new(),
@@ -120,7 +120,7 @@ impl Mirror {
             name,
             options,
             index,
-            window: Semaphore::new((LARGE * PART_BYTES) as usize),
+            window: Semaphore::new((CONCURRENT_LARGE_OBJECTS * PART_BYTES) as usize),
         })
     }
 
@@ -140,7 +140,7 @@ impl Mirror {
 
         let (outcome, surplus) = self.copy_all(&rules).await?;
         let mut summary = outcome.summary;
-        self.index.iter().for_each(Index::flush);
+        self.index.iter().for_each(MatchIndex::flush);
 
         // The source's key may have been rotated during the pass, or its metadata restored.
         let rules = self.prepare().await?;
@@ -177,13 +177,13 @@ impl Mirror {
 
     /// Compares and copies all names. Returns the summed outcome, and the names with pending
     /// removals up to the `max_delete` limit.
-    async fn copy_all(&self, rules: &Rules) -> Result<(Outcome, Vec<String>)> {
+    async fn copy_all(&self, rules: &PassRules) -> Result<(PassOutcome, Vec<String>)> {
         let pairs = paired([self.source.list(), self.destination.list()]);
         let outcomes =
             pairs.map_ok(|pair| async move { Ok(Box::pin(self.handle(rules, pair)).await) });
-        let mut outcomes = std::pin::pin!(outcomes.try_buffer_unordered(CONCURRENT));
+        let mut outcomes = std::pin::pin!(outcomes.try_buffer_unordered(CONCURRENT_OBJECTS));
 
-        let mut all = Outcome::default();
+        let mut all = PassOutcome::default();
         let mut surplus = Vec::new();
         let mut failures_in_a_row = 0;
         while let Some((name, outcome)) = outcomes.try_next().await? {
@@ -232,7 +232,7 @@ impl Mirror {
     }
 
     /// Checks the source, prepares the destination, and returns the rules for planning.
-    async fn prepare(&self) -> Result<Rules> {
+    async fn prepare(&self) -> Result<PassRules> {
         let MirrorOptions {
             max_delete,
             max_lag,
@@ -250,7 +250,7 @@ impl Mirror {
         }
 
         let source = self.source.status().await?;
-        let preparation = Preparation {
+        let preparation = PrepareOptions {
             source: &source,
             pool: self.options.pool.as_ref(),
             keeps_newer: if_newer == IfNewer::Keep || repair,
@@ -267,7 +267,7 @@ impl Mirror {
             IfNewer::Keep => self.destination.unreconciled_before_ms(None).await?,
             _ => 0,
         };
-        Ok(Rules {
+        Ok(PassRules {
             source,
             destination,
             enforces_locks: !self.destination.is_s3(),
@@ -280,7 +280,7 @@ impl Mirror {
         })
     }
 
-    async fn report(&self, rules: &Rules, completed_in: Option<Duration>) -> Result<()> {
+    async fn report(&self, rules: &PassRules, completed_in: Option<Duration>) -> Result<()> {
         if self.options.dry_run || self.options.repair {
             return Ok(());
         }
@@ -304,7 +304,7 @@ impl Mirror {
         to_source.and(self.destination.report(name, report).await)
     }
 
-    async fn handle(&self, rules: &Rules, pair: Pair) -> (String, Result<Outcome>) {
+    async fn handle(&self, rules: &PassRules, pair: Pair) -> (String, Result<PassOutcome>) {
         match pair {
             (_, copy) if self.options.repair => {
                 let name = copy.map(|copy| copy.name).unwrap_or_default();
@@ -329,10 +329,10 @@ impl Mirror {
     }
 
     /// Builds an outcome from the plan's pending removals, omissions and conflict.
-    fn outcome_of(&self, name: &str, plan: &Plan) -> Outcome {
-        let mut outcome = Outcome {
+    fn outcome_of(&self, name: &str, plan: &NamePlan) -> PassOutcome {
+        let mut outcome = PassOutcome {
             removals: plan.removals.len(),
-            ..Outcome::default()
+            ..PassOutcome::default()
         };
         let summary = &mut outcome.summary;
         summary.omitted = plan.omitted;
@@ -355,14 +355,14 @@ impl Mirror {
 
     /// Confirms by a lookup that the source lacks a name that only the destination listed, and
     /// counts its removals.
-    async fn confirm_surplus(&self, rules: &Rules, name: &str) -> Result<Outcome> {
+    async fn confirm_surplus(&self, rules: &PassRules, name: &str) -> Result<PassOutcome> {
         if !rules.deletes || name.is_empty() {
-            return Ok(Outcome::default());
+            return Ok(PassOutcome::default());
         }
 
         let (originals, copies) = self.histories(name).await?;
         if !originals.is_empty() {
-            return Ok(Outcome::default());
+            return Ok(PassOutcome::default());
         }
         if let Some(directory) = nested_mirror(name).filter(|_| copies.is_empty()) {
             let reason = format!(
@@ -378,16 +378,24 @@ impl Mirror {
         Ok(self.outcome_of(name, &plan(rules, &[], &copies, now_ms())))
     }
 
-    async fn copy(&self, rules: &Rules, listed: &Listed, copy: Option<Listed>) -> Result<Outcome> {
+    async fn copy(
+        &self,
+        rules: &PassRules,
+        listed: &ListingEntry,
+        copy: Option<ListingEntry>,
+    ) -> Result<PassOutcome> {
         let name = &listed.name;
-        let mut outcome = Outcome::default();
+        let mut outcome = PassOutcome::default();
 
         // Whether a copy counts as up to date also depends on these rules, so the index entry
         // includes them.
         let copy = copy.map(|copy| {
             format!(
                 "{} {} {} {}",
-                copy.version, rules.deletes, rules.deletes_versions, rules.destination.has_history
+                copy.fingerprint,
+                rules.deletes,
+                rules.deletes_versions,
+                rules.destination.has_history
             )
         });
 
@@ -442,14 +450,14 @@ impl Mirror {
 
     /// Rewrites each lost version of a name from any version of the source that has the same
     /// content.
-    async fn repair(&self, rules: &Rules, name: &str) -> Result<Outcome> {
-        let mut outcome = Outcome::default();
+    async fn repair(&self, rules: &PassRules, name: &str) -> Result<PassOutcome> {
+        let mut outcome = PassOutcome::default();
         if name.is_empty() {
             return Ok(outcome);
         }
 
         let (originals, copies) = self.histories(name).await?;
-        let mut plan = Plan::default();
+        let mut plan = NamePlan::default();
         for copy in copies {
             let Some(stored) = &copy.object else {
                 continue;
@@ -482,9 +490,9 @@ impl Mirror {
     /// Repairs the damaged copies of a name, and makes the changes that remove nothing.
     async fn execute(
         &self,
-        rules: &Rules,
+        rules: &PassRules,
         name: &str,
-        plan: &Plan,
+        plan: &NamePlan,
         summary: &mut MirrorSummary,
     ) -> Result<()> {
         let checks_copies = self.options.verify || rules.destination.has_lost_chunks;
@@ -492,7 +500,7 @@ impl Mirror {
             let Some((content, stored)) = original.object.as_ref().zip(copy.object.as_ref()) else {
                 continue;
             };
-            let _room = self
+            let _permits = self
                 .window
                 .acquire_many(content.size.min(PART_BYTES) as u32)
                 .await;
@@ -526,7 +534,7 @@ impl Mirror {
         }
 
         if !plan.changes.is_empty() && !self.options.dry_run {
-            let _room = self
+            let _permits = self
                 .window
                 .acquire_many(summary.bytes.min(PART_BYTES) as u32)
                 .await;
@@ -537,7 +545,7 @@ impl Mirror {
         Ok(())
     }
 
-    async fn is_intact(&self, rules: &Rules, original: &Object, copy: &Object) -> Result<bool> {
+    async fn is_intact(&self, rules: &PassRules, original: &Object, copy: &Object) -> Result<bool> {
         if rules.destination.has_lost_chunks && self.destination.has_lost(copy).await? {
             return Ok(false);
         }
@@ -581,7 +589,7 @@ impl Mirror {
     }
 
     /// Compares a name again, applies its removals, and returns their number.
-    async fn remove(&self, rules: &Rules, name: &str) -> Result<u64> {
+    async fn remove(&self, rules: &PassRules, name: &str) -> Result<u64> {
         let (originals, copies) = self.histories(name).await?;
         let plan = plan(rules, &originals, &copies, now_ms());
         if self.options.dry_run {

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use wmall_proto::rpc::Condition;
 use wmall_proto::versions::{LockMode, ObjectLock, Properties};
 
-use crate::object::{Change, MAX_VERSIONS, Status, Version};
+use crate::object::{Change, MAX_VERSIONS, SideStatus, Version};
 use crate::summary::Omissions;
 
 /// A retention that ends sooner than this is not copied, because it could expire during the copy.
@@ -26,9 +26,9 @@ pub enum IfNewer {
 
 /// The options and the state of both sides, from which a pass plans its changes.
 #[derive(Debug, Default)]
-pub(crate) struct Rules {
-    pub(crate) source: Status,
-    pub(crate) destination: Status,
+pub(crate) struct PassRules {
+    pub(crate) source: SideStatus,
+    pub(crate) destination: SideStatus,
     /// Whether the destination enforces locks, so that they can only become stronger.
     pub(crate) enforces_locks: bool,
     pub(crate) deletes: bool,
@@ -55,7 +55,7 @@ pub(crate) enum Conflict {
 
 /// The planned changes to one name in the destination.
 #[derive(Debug, Default)]
-pub(crate) struct Plan {
+pub(crate) struct NamePlan {
     /// The changes that apply at once. They are ordered newest first, so that readers of the
     /// destination never see an outdated version.
     pub(crate) changes: Vec<Change>,
@@ -72,7 +72,7 @@ fn current(history: &[Version]) -> Option<&Version> {
 }
 
 /// Extends the lock `held` by the protection of `other`. An active retention keeps its mode.
-fn stronger(held: ObjectLock, other: ObjectLock, now_ms: u64) -> ObjectLock {
+fn extend_lock(held: ObjectLock, other: ObjectLock, now_ms: u64) -> ObjectLock {
     let retention = match (held.retention, other.retention) {
         (Some(mut held), Some(other)) if held.binds(now_ms, false) => {
             // A longer retention in governance mode must not become irrevocable.
@@ -91,24 +91,29 @@ fn stronger(held: ObjectLock, other: ObjectLock, now_ms: u64) -> ObjectLock {
 
 /// Plans one name. `originals` is its history in the source and `copies` its history in the
 /// destination, both newest first.
-pub(crate) fn plan(rules: &Rules, originals: &[Version], copies: &[Version], now_ms: u64) -> Plan {
+pub(crate) fn plan(
+    rules: &PassRules,
+    originals: &[Version],
+    copies: &[Version],
+    now_ms: u64,
+) -> NamePlan {
     let mut planner = Planner {
         rules,
         now_ms,
-        plan: Plan::default(),
+        plan: NamePlan::default(),
     };
     if rules.source.has_history && rules.destination.has_history {
-        planner.follow_history(originals, copies);
+        planner.plan_history(originals, copies);
     } else {
-        planner.follow_current(originals, copies);
+        planner.plan_current(originals, copies);
     }
     planner.plan
 }
 
 struct Planner<'a> {
-    rules: &'a Rules,
+    rules: &'a PassRules,
     now_ms: u64,
-    plan: Plan,
+    plan: NamePlan,
 }
 
 impl Planner<'_> {
@@ -118,7 +123,7 @@ impl Planner<'_> {
     }
 
     /// Records that a copy stays although the source differs.
-    fn spare(&mut self, copy: &Version) {
+    fn record_conflict(&mut self, copy: &Version) {
         let conflict = if self.may_be_forgotten(copy) {
             Conflict::Forgotten
         } else {
@@ -143,7 +148,7 @@ impl Planner<'_> {
     }
 
     /// Plans only the current object, because one of the sides has no history.
-    fn follow_current(&mut self, originals: &[Version], copies: &[Version]) {
+    fn plan_current(&mut self, originals: &[Version], copies: &[Version]) {
         let noncurrent = originals
             .iter()
             .skip(1)
@@ -152,12 +157,12 @@ impl Planner<'_> {
 
         match (current(originals), current(copies)) {
             (Some(original), Some(copy)) if copy.has_content_of(original) => {
-                self.keep(original, copy)
+                self.keep_and_relabel(original, copy)
             }
             (Some(original), Some(copy))
                 if copy.written_ms() > original.written_ms() && !self.overrides(copy) =>
             {
-                self.spare(copy)
+                self.record_conflict(copy)
             }
             (Some(original), _) => self.add_on_top(original, copies),
             (None, Some(copy)) if self.rules.deletes => self.remove(copy, Change::Remove),
@@ -165,7 +170,7 @@ impl Planner<'_> {
         }
     }
 
-    fn follow_history(&mut self, originals: &[Version], copies: &[Version]) {
+    fn plan_history(&mut self, originals: &[Version], copies: &[Version]) {
         let mut surplus = HashMap::<_, _>::from_iter(copies.iter().map(|copy| (copy.origin, copy)));
         let (originals, beyond_limit) = originals.split_at(originals.len().min(MAX_VERSIONS));
         self.plan.omitted.versions += beyond_limit.len() as u64;
@@ -191,11 +196,11 @@ impl Planner<'_> {
             match copy.filter(|copy| copy.has_content_of(original)) {
                 Some(copy) => {
                     surplus.remove(&copy.origin);
-                    self.keep(original, copy);
+                    self.keep_and_relabel(original, copy);
                 }
                 // An undelete may have removed this marker after the source's backup.
                 None if hides && self.rules.deletes && self.may_be_forgotten(original) => {
-                    self.spare(original)
+                    self.record_conflict(original)
                 }
                 None if hides && self.rules.deletes => self
                     .plan
@@ -219,13 +224,13 @@ impl Planner<'_> {
         }
 
         if !self.rules.deletes_versions {
-            self.cover_surplus(originals, copies);
+            self.hide_surplus(originals, copies);
         }
     }
 
     /// Handles a current copy that is newer than all versions of the source, which has deleted or
     /// forgotten it. If the rules allow, hides the copy and keeps it as a noncurrent version.
-    fn cover_surplus(&mut self, originals: &[Version], copies: &[Version]) {
+    fn hide_surplus(&mut self, originals: &[Version], copies: &[Version]) {
         let is_surplus = |copy: &&Version| {
             originals
                 .first()
@@ -239,9 +244,9 @@ impl Planner<'_> {
             Some(original) if copy.has_content_of(original) => {}
             Some(original) if self.overrides(copy) => self.add_on_top(original, copies),
             Some(_) if !self.rules.deletes => self.plan.omitted.removals += 1,
-            Some(_) => self.spare(copy),
+            Some(_) => self.record_conflict(copy),
             None if !self.rules.deletes => {}
-            None if self.is_protected_as_newer(copy, originals) => self.spare(copy),
+            None if self.is_protected_as_newer(copy, originals) => self.record_conflict(copy),
             None => self.remove(copy, Change::Remove),
         }
     }
@@ -264,19 +269,19 @@ impl Planner<'_> {
             may_uncover && current(originals).is_some_and(|original| original.origin < copy.origin);
 
         match copy.object {
-            None if is_undeleted && self.may_be_forgotten(copy) => self.spare(copy),
+            None if is_undeleted && self.may_be_forgotten(copy) => self.record_conflict(copy),
             None if is_undeleted => self.plan.changes.push(Change::Delete(copy.clone())),
             _ if !self.rules.deletes_versions => {}
 
             Some(_) if is_locked && self.rules.enforces_locks => self.plan.omitted.removals += 1,
-            _ if self.is_protected_as_newer(copy, originals) => self.spare(copy),
+            _ if self.is_protected_as_newer(copy, originals) => self.record_conflict(copy),
             _ => self.remove(copy, Change::Delete),
         }
     }
 
     fn remove(&mut self, copy: &Version, change: fn(Version) -> Change) {
         if self.may_be_forgotten(copy) {
-            self.spare(copy);
+            self.record_conflict(copy);
         } else {
             self.plan.removals.push(change(copy.clone()));
         }
@@ -303,20 +308,20 @@ impl Planner<'_> {
     }
 
     fn add(&mut self, mut original: Version, condition: Condition) {
-        original.properties = self.carried(&original);
+        original.properties = self.storable_properties(&original);
         self.plan.changes.push(Change::Add(original, condition));
     }
 
-    fn lasting(&self, mut lock: ObjectLock) -> ObjectLock {
+    fn without_expiring_retention(&self, mut lock: ObjectLock) -> ObjectLock {
         lock.retention
             .take_if(|retention| !retention.binds(self.now_ms + MIN_RETENTION_MS, false));
         lock
     }
 
     /// Returns the properties that the destination can store, and counts the others as omitted.
-    fn carried(&mut self, original: &Version) -> Properties {
+    fn storable_properties(&mut self, original: &Version) -> Properties {
         let mut properties = original.properties.clone();
-        properties.lock = self.lasting(properties.lock);
+        properties.lock = self.without_expiring_retention(properties.lock);
 
         if properties.lock != ObjectLock::default() && !self.rules.destination.stores_locks {
             properties.lock = ObjectLock::default();
@@ -328,21 +333,21 @@ impl Planner<'_> {
 
     /// Records that `copy` has the content of `original`, and plans any update of its tags and
     /// lock.
-    fn keep(&mut self, original: &Version, copy: &Version) {
+    fn keep_and_relabel(&mut self, original: &Version, copy: &Version) {
         let held = &copy.properties;
         let mut wanted = Properties {
             parts: held.parts.clone(),
-            ..self.carried(original)
+            ..self.storable_properties(original)
         };
 
         if self.rules.enforces_locks || self.may_be_forgotten(copy) {
-            let lock = stronger(held.lock, wanted.lock, self.now_ms);
+            let lock = extend_lock(held.lock, wanted.lock, self.now_ms);
             let mode = |lock: ObjectLock| lock.retention.map(|retention| retention.mode);
             let is_weaker = mode(wanted.lock) == Some(LockMode::Compliance)
                 && mode(lock) == Some(LockMode::Governance);
             self.plan.omitted.locks += u64::from(is_weaker);
-            if !self.rules.enforces_locks && self.lasting(lock) != wanted.lock {
-                self.spare(copy);
+            if !self.rules.enforces_locks && self.without_expiring_retention(lock) != wanted.lock {
+                self.record_conflict(copy);
             }
             wanted.lock = lock;
         }
@@ -352,7 +357,7 @@ impl Planner<'_> {
         if wanted.tags != held.tags && !held.tags.is_empty() {
             let may_be_forgotten = self.may_be_forgotten(copy);
             if may_be_forgotten {
-                self.spare(copy);
+                self.record_conflict(copy);
             }
             if may_be_forgotten
                 || original.lacks_tags

@@ -16,11 +16,14 @@ use wmall_proto::{ErrorCode, codec};
 
 use crate::listing::paired;
 use crate::object::{
-    Content, Listed, Object, Preparation, Result, Settings, Status, Version, check_sealed,
-    choose_keyring, cid_of, error,
+    Content, ListingEntry, Object, PrepareOptions, Result, Settings, SideStatus, Version,
+    check_sealed, choose_keyring, cid_of, error,
 };
-use crate::s3_foreign::{MAX_RETRIES, RETRY_TIMEOUT, Service, lock_of};
-use crate::s3_format::{OWN, decode_settings, encode_settings, foreign, key_of, name_of, native};
+use crate::s3_foreign::{MAX_RETRIES, RETRY_TIMEOUT, RawS3Client, lock_of};
+use crate::s3_format::{
+    INTERNAL_DIRECTORY, decode_settings, encode_settings, foreign_attributes, key_of, name_of,
+    native_attributes,
+};
 use crate::s3_responses::{Connector, RawHeaders};
 
 /// Bytes per request. An upload uses larger parts if it would need more than `MAX_PARTS`.
@@ -28,9 +31,9 @@ pub(crate) const PART_BYTES: u64 = 8 << 20;
 const MAX_PARTS: u64 = 10_000;
 /// Encoded attributes up to this size are stored as user metadata, and larger ones as an object.
 const MAX_INLINE_BYTES: usize = 600;
-const MAX_OWN_BYTES: usize = 32 << 20;
+const MAX_INTERNAL_OBJECT_BYTES: usize = 32 << 20;
 const MAX_KEY_BYTES: usize = 1024;
-const SETTINGS: &str = "bucket.json";
+const SETTINGS_FILE: &str = "bucket.json";
 
 // Keys of the user metadata that the mirror stores with each object.
 const CID: &str = "wmall-cid";
@@ -39,7 +42,7 @@ const CHUNK_SIZE: &str = "wmall-chunk-size";
 const ATTRIBUTES: &str = "wmall-attributes";
 const ATTRIBUTES_HASH: &str = "wmall-attributes-hash";
 
-const CREDENTIALS: &str =
+const CREDENTIALS_HINT: &str =
     "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL or AWS_REGION";
 
 fn failed(why: object_store::Error) -> ClientError {
@@ -69,7 +72,7 @@ fn failed(why: object_store::Error) -> ClientError {
     error(code, format!("S3: {why}"), hint)
 }
 
-fn found<T>(result: object_store::Result<T>) -> Result<Option<T>> {
+fn none_if_not_found<T>(result: object_store::Result<T>) -> Result<Option<T>> {
     match result {
         Err(object_store::Error::NotFound { .. }) => Ok(None),
         result => result.map(Some).map_err(failed),
@@ -90,7 +93,7 @@ pub(crate) fn damaged(what: &str) -> ClientError {
 
 /// Returns the directory of a nested mirror if `name` is that mirror's settings file.
 pub(crate) fn nested_mirror(name: &str) -> Option<&str> {
-    name.strip_suffix(&format!("/{OWN}/{SETTINGS}"))
+    name.strip_suffix(&format!("/{INTERNAL_DIRECTORY}/{SETTINGS_FILE}"))
 }
 
 pub(crate) struct S3Bucket {
@@ -99,7 +102,7 @@ pub(crate) struct S3Bucket {
     /// The mirror's root directory, which is `prefix` or one of its parents. `None` if no mirror
     /// has written here.
     root: Mutex<Option<String>>,
-    pub(crate) service: Service,
+    pub(crate) service: RawS3Client,
     pub(crate) label: String,
 }
 
@@ -123,7 +126,7 @@ impl S3Bucket {
             return Err(error(
                 ErrorCode::Denied,
                 "there are no credentials for the S3 service",
-                CREDENTIALS,
+                CREDENTIALS_HINT,
             ));
         }
 
@@ -170,7 +173,7 @@ impl S3Bucket {
 
         let store = builder.clone().build().map_err(failed)?;
         let service =
-            Service::new(&builder, &store, endpoint.as_deref(), bucket).map_err(failed)?;
+            RawS3Client::new(&builder, &store, endpoint.as_deref(), bucket).map_err(failed)?;
         Ok(Self {
             store,
             prefix,
@@ -200,9 +203,9 @@ impl S3Bucket {
         self.root().map_or("", |root| &self.prefix[root.len()..])
     }
 
-    fn own_key(&self, name: &str) -> String {
+    fn internal_key(&self, name: &str) -> String {
         format!(
-            "{}{OWN}/{name}",
+            "{}{INTERNAL_DIRECTORY}/{name}",
             self.root().as_ref().unwrap_or(&self.prefix)
         )
     }
@@ -218,27 +221,27 @@ impl S3Bucket {
     }
 
     fn records_prefix(&self) -> String {
-        self.own_key(&format!("names/{}", self.directory()))
+        self.internal_key(&format!("names/{}", self.directory()))
     }
 
     /// Returns the path of a noncurrent version's content.
     pub(crate) fn archive_path(&self, name: &str, origin: u64) -> Result<Path> {
         let hash = blake3::hash(format!("{}{}", self.directory(), key_of(name)).as_bytes());
-        path(self.own_key(&format!("versions/{hash}-{origin}")))
+        path(self.internal_key(&format!("versions/{hash}-{origin}")))
     }
 
-    pub(crate) async fn read_own(&self, path: &Path) -> Result<Option<Bytes>> {
+    pub(crate) async fn read_internal(&self, path: &Path) -> Result<Option<Bytes>> {
         if path.as_ref().len() > MAX_KEY_BYTES {
             return Ok(None);
         }
-        match found(self.store.get(path).await)? {
+        match none_if_not_found(self.store.get(path).await)? {
             Some(found) => found.bytes().await.map(Some).map_err(failed),
             None => Ok(None),
         }
     }
 
-    pub(crate) async fn write_own(&self, path: &Path, bytes: Vec<u8>) -> Result<()> {
-        if bytes.len() > MAX_OWN_BYTES {
+    pub(crate) async fn write_internal(&self, path: &Path, bytes: Vec<u8>) -> Result<()> {
+        if bytes.len() > MAX_INTERNAL_OBJECT_BYTES {
             return Err(error(
                 ErrorCode::OutOfBounds,
                 "the copy has too many versions of this name",
@@ -261,13 +264,15 @@ impl S3Bucket {
             .map(|(end, _)| &self.prefix[..=end]);
         for root in Vec::from_iter(parents.chain([""])) {
             match self
-                .read_own(&path(format!("{root}{OWN}/{SETTINGS}"))?)
+                .read_internal(&path(format!(
+                    "{root}{INTERNAL_DIRECTORY}/{SETTINGS_FILE}"
+                ))?)
                 .await
             {
                 Ok(Some(bytes)) => {
                     return Ok(Some((
                         root,
-                        decode_settings(&bytes).ok_or_else(|| damaged(SETTINGS))?,
+                        decode_settings(&bytes).ok_or_else(|| damaged(SETTINGS_FILE))?,
                     )));
                 }
                 // Ignore a denial for a parent directory, because the access key may be limited to
@@ -281,8 +286,8 @@ impl S3Bucket {
         Ok(None)
     }
 
-    fn status(&self, settings: Settings) -> Status {
-        Status {
+    fn status(&self, settings: Settings) -> SideStatus {
+        SideStatus {
             directory: self.directory().into(),
             has_history: self.is_mirror() && settings.versioning != Versioning::Off,
             stores_locks: true,
@@ -294,7 +299,7 @@ impl S3Bucket {
 
     /// Returns the state of this side as a source. An empty prefix that is not a mirror's root is
     /// an error, because it is probably mistyped.
-    pub(crate) async fn source_status(&self) -> Result<Status> {
+    pub(crate) async fn source_status(&self) -> Result<SideStatus> {
         let (root, settings) = self.find_mirror().await?.unzip();
         self.set_root(root);
         if root != Some(&self.prefix) && self.list().try_next().await?.is_none() {
@@ -314,27 +319,27 @@ impl S3Bucket {
             versioning: known.versioning,
             ..Settings::default()
         };
-        Ok(Status {
+        Ok(SideStatus {
             has_unknown_history: !known.is_complete,
             ..self.status(settings)
         })
     }
 
-    pub(crate) async fn count_foreign_versions(&self, status: &Status) -> Result<Option<u64>> {
+    pub(crate) async fn count_foreign_versions(&self, status: &SideStatus) -> Result<Option<u64>> {
         match status.settings.versioning {
             Versioning::Off => Ok(Some(0)),
             _ => self.service.count_noncurrent(&self.prefix).await,
         }
     }
 
-    pub(crate) async fn prepare(&self, wanted: &Preparation<'_>) -> Result<Status> {
+    pub(crate) async fn prepare(&self, wanted: &PrepareOptions<'_>) -> Result<SideStatus> {
         let mut settings = wanted.source.settings.clone();
         let mut found = self.find_mirror().await?;
         if let Some((root, other)) = found
             .as_ref()
             .filter(|(_, other)| other.name != settings.name)
         {
-            return Err(self.taken(root, &other.name));
+            return Err(self.prefix_taken_error(root, &other.name));
         }
 
         // Join an enclosing mirror only if the prefix is its root or matches the source's
@@ -360,14 +365,17 @@ impl S3Bucket {
         };
 
         if current.as_ref() != Some(&settings) && !wanted.is_dry_run {
-            self.write_own(&path(self.own_key(SETTINGS))?, encode_settings(&settings))
-                .await?;
+            self.write_internal(
+                &path(self.internal_key(SETTINGS_FILE))?,
+                encode_settings(&settings),
+            )
+            .await?;
         }
         Ok(self.status(settings))
     }
 
     /// Returns the error for a prefix that belongs to the mirror of another bucket.
-    fn taken(&self, root: &str, bucket: &str) -> ClientError {
+    fn prefix_taken_error(&self, root: &str, bucket: &str) -> ClientError {
         if root == self.prefix {
             let reason = format!("{} is the mirror of bucket {bucket}", self.label);
             return error(
@@ -378,7 +386,7 @@ impl S3Bucket {
         }
 
         let hint = format!(
-            "choose a prefix outside it, or delete {root}{OWN}/{SETTINGS} if that mirror is retired"
+            "choose a prefix outside it, or delete {root}{INTERNAL_DIRECTORY}/{SETTINGS_FILE} if that mirror is retired"
         );
         error(
             ErrorCode::AlreadyExists,
@@ -387,7 +395,7 @@ impl S3Bucket {
         )
     }
 
-    fn list_under(&self, prefix: String) -> BoxStream<'_, Result<Listed>> {
+    fn list_under(&self, prefix: String) -> BoxStream<'_, Result<ListingEntry>> {
         let all = stream::iter([path(prefix.clone())])
             .map_ok(|prefix| self.store.list(Some(&prefix)).map_err(failed))
             .try_flatten();
@@ -397,18 +405,18 @@ impl S3Bucket {
                 .as_ref()
                 .strip_prefix(&prefix)
                 .and_then(name_of);
-            std::future::ready(Ok(name.map(|name| Listed {
+            std::future::ready(Ok(name.map(|name| ListingEntry {
                 name,
                 is_empty: meta.size == 0,
                 is_current: true,
-                version: format!("{:?} {} {}", meta.e_tag, meta.size, meta.last_modified),
+                fingerprint: format!("{:?} {} {}", meta.e_tag, meta.size, meta.last_modified),
             })))
         })
         .boxed()
     }
 
     /// Lists the names that have a current object or a record.
-    pub(crate) fn list(&self) -> BoxStream<'_, Result<Listed>> {
+    pub(crate) fn list(&self) -> BoxStream<'_, Result<ListingEntry>> {
         let objects = self.list_under(self.prefix.clone());
         if !self.is_mirror() {
             return objects;
@@ -418,11 +426,11 @@ impl S3Bucket {
         pairs
             .try_filter_map(|pair| {
                 std::future::ready(Ok(match pair {
-                    (Some(object), Some(record)) => Some(Listed {
-                        version: object.version + &record.version,
+                    (Some(object), Some(record)) => Some(ListingEntry {
+                        fingerprint: object.fingerprint + &record.fingerprint,
                         ..object
                     }),
-                    (None, Some(record)) => Some(Listed {
+                    (None, Some(record)) => Some(ListingEntry {
                         is_empty: true,
                         is_current: false,
                         ..record
@@ -440,11 +448,11 @@ impl S3Bucket {
             head: true,
             ..GetOptions::default()
         };
-        let Some(head) = found(self.store.get_opts(location, head).await)? else {
+        let Some(head) = none_if_not_found(self.store.get_opts(location, head).await)? else {
             return Ok(None);
         };
 
-        let own = |name: &'static str| {
+        let user_metadata = |name: &'static str| {
             head.attributes
                 .get(&Attribute::Metadata(name.into()))
                 .map(|value| value.to_string())
@@ -453,10 +461,10 @@ impl S3Bucket {
 
         let stored_at = head.meta.last_modified.timestamp_micros().max(1) as u64;
         let mut version = Version {
-            origin: own(ORIGIN)
+            origin: user_metadata(ORIGIN)
                 .and_then(|text| text.parse().ok())
                 .unwrap_or(stored_at),
-            is_undated: own(CID).is_some() && own(ORIGIN).is_none(),
+            is_undated: user_metadata(CID).is_some() && user_metadata(ORIGIN).is_none(),
             ..Version::default()
         };
         let object = version.object.insert(Object {
@@ -468,9 +476,9 @@ impl S3Bucket {
             s3_path: Some(location.clone()),
         });
 
-        let Some(cid) = own(CID) else {
+        let Some(cid) = user_metadata(CID) else {
             let RawHeaders(headers) = head.extensions.get().cloned().unwrap_or_default();
-            object.attributes = Some(foreign(
+            object.attributes = Some(foreign_attributes(
                 object.s3_etag.as_deref().unwrap_or_default(),
                 &headers,
             ));
@@ -479,14 +487,14 @@ impl S3Bucket {
         };
 
         object.cid = Some(cid.parse().map_err(|_| invalid())?);
-        object.chunk_size = own(CHUNK_SIZE)
+        object.chunk_size = user_metadata(CHUNK_SIZE)
             .and_then(|size| size.parse().ok())
             .ok_or_else(invalid)?;
 
-        let encoded = match (own(ATTRIBUTES), own(ATTRIBUTES_HASH)) {
+        let encoded = match (user_metadata(ATTRIBUTES), user_metadata(ATTRIBUTES_HASH)) {
             (Some(text), _) => BASE64.decode(text.as_bytes()).ok(),
             (None, Some(hash)) => self
-                .read_own(&self.attributes_path(&hash)?)
+                .read_internal(&self.attributes_path(&hash)?)
                 .await?
                 .filter(|bytes| blake3::hash(bytes).to_string() == hash)
                 .map(Vec::from),
@@ -501,7 +509,7 @@ impl S3Bucket {
     }
 
     fn attributes_path(&self, hash: &str) -> Result<Path> {
-        path(self.own_key(&format!("attributes/{hash}")))
+        path(self.internal_key(&format!("attributes/{hash}")))
     }
 
     pub(crate) fn read(&self, object: &Object) -> Content<'_> {
@@ -526,7 +534,11 @@ impl S3Bucket {
     /// Builds the S3 metadata of a copy. Attributes that are too large for it are uploaded as a
     /// separate object.
     async fn metadata(&self, origin: u64, object: &Object) -> Result<object_store::Attributes> {
-        let mut all = object.attributes.as_ref().map(native).unwrap_or_default();
+        let mut all = object
+            .attributes
+            .as_ref()
+            .map(native_attributes)
+            .unwrap_or_default();
         let mut set = |name: &'static str, value: String| {
             drop(all.insert(Attribute::Metadata(name.into()), value.into()))
         };
@@ -540,7 +552,8 @@ impl S3Bucket {
             }
             Some(bytes) => {
                 let hash = blake3::hash(&bytes).to_string();
-                self.write_own(&self.attributes_path(&hash)?, bytes).await?;
+                self.write_internal(&self.attributes_path(&hash)?, bytes)
+                    .await?;
                 set(ATTRIBUTES_HASH, hash);
             }
             None => {}
@@ -610,7 +623,7 @@ impl S3Bucket {
     }
 
     pub(crate) async fn remove(&self, path: &Path) -> Result<()> {
-        found(self.store.delete(path).await).map(drop)
+        none_if_not_found(self.store.delete(path).await).map(drop)
     }
 }
 

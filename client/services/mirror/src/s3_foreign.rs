@@ -32,7 +32,7 @@ const DAY_MS: u64 = 86_400_000;
 /// [`RETRY_TIMEOUT`].
 pub(crate) const MAX_RETRIES: usize = 5;
 pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
 fn unavailable(why: impl std::fmt::Display) -> ClientError {
     error(
@@ -145,14 +145,14 @@ pub(crate) struct KnownVersioning {
 }
 
 /// Sends the signed S3 requests for which `object_store` has no API.
-pub(crate) struct Service {
+pub(crate) struct RawS3Client {
     http: HttpClient,
     credentials: AwsCredentialProvider,
     region: String,
     bucket_url: String,
 }
 
-impl Service {
+impl RawS3Client {
     pub(crate) fn new(
         builder: &AmazonS3Builder,
         store: &AmazonS3,
@@ -200,7 +200,7 @@ impl Service {
             if response.is_ok() || started.elapsed() >= RETRY_TIMEOUT {
                 break;
             }
-            tokio::time::sleep(FIRST_PAUSE * (1 << retry)).await;
+            tokio::time::sleep(INITIAL_BACKOFF * (1 << retry)).await;
             response = self.send(target).await;
         }
 
@@ -346,7 +346,7 @@ mod tests {
             .with_access_key_id("key")
             .with_secret_access_key("secret");
         let store = builder.clone().build().unwrap();
-        let service = Service::new(&builder, &store, Some(&endpoint), "b").unwrap();
+        let service = RawS3Client::new(&builder, &store, Some(&endpoint), "b").unwrap();
 
         let asking = async { service.versioning().await.unwrap() };
         let known = tokio::join!(asking, serving).0;
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn busy_service_is_retried_and_a_denial_is_no_answer() {
+    async fn versioning_lookup_handles_busy_and_denied() {
         assert_eq!(
             versioning(&[503, 404, 429, 200]).await,
             (Versioning::Enabled, true)

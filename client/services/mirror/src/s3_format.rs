@@ -11,7 +11,7 @@ use wmall_proto::{FileId, codec};
 use crate::object::{Object, Settings, Version};
 
 /// The directory of the mirror's internal objects, such as settings, records and archived versions.
-pub(crate) const OWN: &str = ".wmall";
+pub(crate) const INTERNAL_DIRECTORY: &str = ".wmall";
 const ESCAPE: &str = ".wmall-";
 const USER_METADATA: &str = "x-amz-meta-";
 /// Bytes of headers that are also stored in S3's own form. S3 allows 2 KiB of user metadata in all.
@@ -25,7 +25,10 @@ const CONTENT_HEADERS: [(&str, Attribute); 5] = [
 ];
 
 fn needs_escape(segment: &str) -> bool {
-    matches!(segment.trim_start_matches(ESCAPE), "" | "." | ".." | OWN)
+    matches!(
+        segment.trim_start_matches(ESCAPE),
+        "" | "." | ".." | INTERNAL_DIRECTORY
+    )
 }
 
 /// Escapes the segments of a name that a URL cannot carry.
@@ -47,11 +50,11 @@ pub(crate) fn name_of(key: &str) -> Option<String> {
             .filter(|rest| needs_escape(rest))
             .unwrap_or(segment)
     });
-    (key.split('/').next() != Some(OWN)).then(|| Vec::from_iter(segments).join("/"))
+    (key.split('/').next() != Some(INTERNAL_DIRECTORY)).then(|| Vec::from_iter(segments).join("/"))
 }
 
 /// Returns the headers that the service's own clients should see.
-pub(crate) fn native(attributes: &Attributes) -> object_store::Attributes {
+pub(crate) fn native_attributes(attributes: &Attributes) -> object_store::Attributes {
     let mut all = object_store::Attributes::new();
     let mut bytes = 0;
     for (name, value) in &attributes.headers {
@@ -86,7 +89,7 @@ pub(crate) fn native(attributes: &Attributes) -> object_store::Attributes {
 }
 
 /// Returns the attributes of an object that no mirror wrote.
-pub(crate) fn foreign(etag: &str, response: &hyper::HeaderMap) -> Attributes {
+pub(crate) fn foreign_attributes(etag: &str, response: &hyper::HeaderMap) -> Attributes {
     let is_stored = |name: &str| {
         name == "expires"
             || name.starts_with(USER_METADATA)
@@ -223,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_has_a_valid_key_of_its_own() {
+    fn names_round_trip_through_valid_keys() {
         for name in [
             "a/绿茶 %2F?#",
             "/a//b/",

@@ -18,54 +18,58 @@ pub(crate) struct History<'a> {
     name: &'a str,
     object_path: Path,
     /// The origin of the object that is stored under the name itself.
-    shown: Option<u64>,
+    current_origin: Option<u64>,
     /// The record as last read from or written to the service.
-    saved: Option<Vec<u8>>,
+    saved_record: Option<Vec<u8>>,
     pub(crate) versions: Vec<Version>,
 }
 
 impl<'a> History<'a> {
     pub(crate) async fn of_source(bucket: &'a S3Bucket, name: &'a str) -> Result<Self> {
         let path = bucket.object_path(name)?;
-        let mut shown = bucket.describe(&path).await?;
+        let mut current = bucket.describe(&path).await?;
 
-        if let Some(version) = shown.as_mut().filter(|_| !bucket.is_mirror()) {
+        if let Some(version) = current.as_mut().filter(|_| !bucket.is_mirror()) {
             let tags = bucket.service.tags(&path).await?;
             version.lacks_tags = tags.is_none();
             version.properties.tags = tags.unwrap_or_default();
         }
-        Self::load(bucket, name, shown).await
+        Self::load(bucket, name, current).await
     }
 
     pub(crate) async fn of_destination(bucket: &'a S3Bucket, name: &'a str) -> Result<Self> {
-        let shown = match bucket.describe(&bucket.object_path(name)?).await {
+        let current = match bucket.describe(&bucket.object_path(name)?).await {
             Err(why) if why.code() == ErrorCode::Corrupt => None,
             shown => shown?,
         };
-        Self::load(bucket, name, shown).await
+        Self::load(bucket, name, current).await
     }
 
-    async fn load(bucket: &'a S3Bucket, name: &'a str, mut shown: Option<Version>) -> Result<Self> {
+    async fn load(
+        bucket: &'a S3Bucket,
+        name: &'a str,
+        mut current: Option<Version>,
+    ) -> Result<Self> {
         let mut this = Self {
             bucket,
             name,
             object_path: bucket.object_path(name)?,
-            shown: shown.as_ref().map(|version| version.origin),
-            saved: None,
+            current_origin: current.as_ref().map(|version| version.origin),
+            saved_record: None,
             versions: Vec::new(),
         };
         let record = bucket.record_path(name)?;
         if bucket.is_mirror() {
-            this.saved = bucket.read_own(&record).await?.map(Vec::from);
+            this.saved_record = bucket.read_internal(&record).await?.map(Vec::from);
         }
 
         let invalid = || damaged(&format!("{record}, which must be deleted first,"));
         let entries: Vec<StoredVersion> =
-            serde_json::from_slice(this.saved.as_deref().unwrap_or(b"[]"))
+            serde_json::from_slice(this.saved_record.as_deref().unwrap_or(b"[]"))
                 .map_err(|_| invalid())?;
         for entry in entries {
             let mut version = entry.decode().ok_or_else(invalid)?;
-            let twin = shown.take_if(|shown| shown.origin == version.origin);
+            let twin = current.take_if(|shown| shown.origin == version.origin);
             match (&version.object, twin) {
                 (None, _) => {}
                 (Some(object), _) if entry.archived => {
@@ -78,9 +82,10 @@ impl<'a> History<'a> {
             this.versions.push(version);
         }
 
-        shown.into_iter().for_each(|version| this.insert(version));
+        current.into_iter().for_each(|version| this.insert(version));
         if let Some(latest) = this.versions.first_mut() {
-            latest.is_misplaced = this.shown != latest.object.as_ref().map(|_| latest.origin);
+            latest.is_misplaced =
+                this.current_origin != latest.object.as_ref().map(|_| latest.origin);
         }
         Ok(this)
     }
@@ -116,7 +121,7 @@ impl<'a> History<'a> {
         }
 
         if result.is_ok() {
-            result = Box::pin(self.show_latest()).await;
+            result = Box::pin(self.publish_latest()).await;
         }
         result.and(self.save().await)
     }
@@ -171,7 +176,7 @@ impl<'a> History<'a> {
                 self.bucket.archive_path(self.name, origin)?
             };
             if is_latest && keeps_history {
-                self.archive_shown().await?;
+                self.archive_current().await?;
             }
 
             self.bucket
@@ -179,7 +184,7 @@ impl<'a> History<'a> {
                 .await?;
             version.object = Some(object.at(&path));
             if is_latest {
-                self.shown = Some(origin);
+                self.current_origin = Some(origin);
             }
         }
 
@@ -193,11 +198,10 @@ impl<'a> History<'a> {
 
     /// Archives the object that is stored under the name, if its version is still in the history
     /// and not yet archived.
-    async fn archive_shown(&mut self) -> Result<()> {
-        let shown = self
-            .versions
-            .iter()
-            .find(|version| Some(version.origin) == self.shown && !self.is_archived(version));
+    async fn archive_current(&mut self) -> Result<()> {
+        let shown = self.versions.iter().find(|version| {
+            Some(version.origin) == self.current_origin && !self.is_archived(version)
+        });
         let Some((version, object)) =
             shown.and_then(|version| Some((version.clone(), version.object.clone()?)))
         else {
@@ -231,16 +235,16 @@ impl<'a> History<'a> {
     }
 
     /// Puts the latest version under the name, or removes the name after a delete marker.
-    async fn show_latest(&mut self) -> Result<()> {
+    async fn publish_latest(&mut self) -> Result<()> {
         let latest = self
             .versions
             .first()
             .and_then(|version| Some((version.origin, version.object.clone()?)));
-        if latest.as_ref().map(|(origin, _)| *origin) == self.shown {
+        if latest.as_ref().map(|(origin, _)| *origin) == self.current_origin {
             return Ok(());
         }
 
-        self.archive_shown().await?;
+        self.archive_current().await?;
         match latest {
             Some((origin, object)) => {
                 self.bucket
@@ -265,7 +269,7 @@ impl<'a> History<'a> {
                 && !self.is_archived(version)
                 && version.properties == Properties::default()
         };
-        if self.saved.is_none() && self.versions.iter().all(is_plain) {
+        if self.saved_record.is_none() && self.versions.iter().all(is_plain) {
             return Ok(());
         }
         if self.versions.is_empty() {
@@ -278,9 +282,9 @@ impl<'a> History<'a> {
                 .map(|version| StoredVersion::new(version, self.is_archived(version))),
         );
         let record = serde_json::to_vec(&entries).map_err(wmall_proto::RpcError::internal)?;
-        if self.saved.as_ref() != Some(&record) {
-            self.bucket.write_own(&path, record.clone()).await?;
-            self.saved = Some(record);
+        if self.saved_record.as_ref() != Some(&record) {
+            self.bucket.write_internal(&path, record.clone()).await?;
+            self.saved_record = Some(record);
         }
         Ok(())
     }

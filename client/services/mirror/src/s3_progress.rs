@@ -97,7 +97,7 @@ mod tests {
 
     /// Uploads 64 MiB to a server that needs twice `LIMIT` to read them all, and that stops reading
     /// after `max_mib` MiB.
-    async fn upload(most: usize) -> Result<(), HttpErrorKind> {
+    async fn upload(max_mib: usize) -> Result<(), HttpErrorKind> {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(256 << 10).unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -105,11 +105,11 @@ mod tests {
 
         let serving = async {
             let (mut stream, _) = listener.accept().await.unwrap();
-            for _ in 0..most {
+            for _ in 0..max_mib {
                 stream.read_exact(&mut vec![0; MIB]).await.unwrap();
                 tokio::time::sleep(LIMIT / 32).await;
             }
-            if most == 64 {
+            if max_mib == 64 {
                 stream
                     .write_all(b"HTTP/1.1 204 No Content\r\n\r\n")
                     .await

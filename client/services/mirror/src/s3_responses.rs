@@ -27,17 +27,17 @@ pub(crate) struct Connector;
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Adapter(
+        Ok(HttpClient::new(ResponseAdapter(
             ReqwestConnector::default().connect(&options.clone().with_timeout_disabled())?,
         )))
     }
 }
 
 #[derive(Debug)]
-struct Adapter(HttpClient);
+struct ResponseAdapter(HttpClient);
 
 #[async_trait]
-impl HttpService for Adapter {
+impl HttpService for ResponseAdapter {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let is_listing = request
             .uri()
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_keys_that_cannot_be_addressed_change() {
+    fn only_unaddressable_keys_are_escaped() {
         let listing = |keys: [&str; 4]| keys.map(|key| format!("<C><Key>{key}</Key></C>")).concat();
         assert_eq!(
             with_addressable_keys(&listing(["a//b&amp;", "d/", "../x", "t&#x9;"])),
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_becomes_one_short_line() {
+    fn error_becomes_one_short_line() {
         let body = "<?xml version=\"1.0\"?>\n<Error><Code>NoSuchBucket</Code><Message>a &amp; b</Message><HostId>1</HostId></Error>";
         assert_eq!(error_text(body), "NoSuchBucket: a & b");
         assert_eq!(error_text(&"x\n".repeat(999)), "x".repeat(MAX_ERROR_CHARS));

@@ -8,9 +8,9 @@ use wmall_proto::health::MirrorReport;
 
 use crate::cluster::ClusterBucket;
 use crate::object::{
-    Change, Content, Listed, Object, Preparation, Reader, Result, Status, Version,
+    Change, Content, ListingEntry, Object, PrepareOptions, Reader, Result, SideStatus, Version,
 };
-use crate::plan::Rules;
+use crate::plan::PassRules;
 use crate::s3::S3Bucket;
 use crate::s3_history::History;
 
@@ -87,7 +87,7 @@ impl Side {
     }
 
     /// Returns the state of a source.
-    pub(crate) async fn status(&self) -> Result<Status> {
+    pub(crate) async fn status(&self) -> Result<SideStatus> {
         match &self.store {
             Store::Cluster(side) => side.source_status().await,
             Store::S3(side) => side.source_status().await,
@@ -95,14 +95,14 @@ impl Side {
     }
 
     /// Creates a missing bucket of a cluster, updates the keyring, and returns the state of a destination.
-    pub(crate) async fn prepare(&self, wanted: &Preparation<'_>) -> Result<Status> {
+    pub(crate) async fn prepare(&self, wanted: &PrepareOptions<'_>) -> Result<SideStatus> {
         match &self.store {
             Store::Cluster(side) => side.prepare(wanted).await,
             Store::S3(side) => side.prepare(wanted).await,
         }
     }
 
-    pub(crate) async fn is_protected(&self, status: &Status) -> bool {
+    pub(crate) async fn is_protected(&self, status: &SideStatus) -> bool {
         match &self.store {
             Store::Cluster(_) => status.settings.versioning.protects(&status.settings.rules),
             Store::S3(side) => matches!(
@@ -114,14 +114,17 @@ impl Side {
 
     /// Counts the noncurrent versions that a mirror cannot read. Returns `None` if the access key
     /// may not list versions.
-    pub(crate) async fn count_unreadable_versions(&self, status: &Status) -> Result<Option<u64>> {
+    pub(crate) async fn count_unreadable_versions(
+        &self,
+        status: &SideStatus,
+    ) -> Result<Option<u64>> {
         match &self.store {
             Store::S3(side) if !side.is_mirror() => side.count_foreign_versions(status).await,
             _ => Ok(Some(0)),
         }
     }
 
-    pub(crate) fn list(&self) -> BoxStream<'_, Result<Listed>> {
+    pub(crate) fn list(&self) -> BoxStream<'_, Result<ListingEntry>> {
         match &self.store {
             Store::Cluster(side) => side.list(),
             Store::S3(side) => side.list(),
@@ -183,7 +186,7 @@ impl Side {
 
     pub(crate) async fn apply(
         &self,
-        rules: &Rules,
+        rules: &PassRules,
         name: &str,
         changes: &[Change],
         source: &Self,

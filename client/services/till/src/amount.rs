@@ -52,14 +52,14 @@ impl FromStr for DecimalMark {
 
 /// An amount, split into its parts.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Written<'a> {
+pub(crate) struct AmountText<'a> {
     is_negative: bool,
     /// The digits, with their separators.
     number: &'a str,
     pub(crate) currency: String,
 }
 
-impl<'a> Written<'a> {
+impl<'a> AmountText<'a> {
     /// Splits an amount into its parts. Returns `None` if the digits are surrounded by anything but
     /// an optional sign and currency.
     pub(crate) fn of(text: &'a str) -> Option<Self> {
@@ -174,17 +174,17 @@ impl<'a> Written<'a> {
 }
 
 /// Parses a plain number with an optional sign and decimal point.
-pub(crate) fn plain(text: &str) -> Option<i128> {
+pub(crate) fn parse_plain_number(text: &str) -> Option<i128> {
     let is_plain = text
         .bytes()
         .all(|byte| byte.is_ascii_digit() || b".-".contains(&byte));
-    Written::of(text)
+    AmountText::of(text)
         .filter(|_| is_plain)?
         .value(DecimalMark::Point)
 }
 
 /// Writes a value with a decimal point, and without trailing zeros.
-pub(crate) fn show(value: i128) -> String {
+pub(crate) fn format_amount(value: i128) -> String {
     let digits = format!("{:010}", value.unsigned_abs());
     let (whole, fraction) = digits.split_at(digits.len() - DECIMALS);
     let sign = if value < 0 { "-" } else { "" };
@@ -205,7 +205,7 @@ impl FromStr for Per {
         let is_exact = text
             .split_once('.')
             .is_none_or(|(_, fraction)| fraction.len() <= DECIMALS);
-        let per = plain(text.trim()).filter(|per| *per > 0 && is_exact);
+        let per = parse_plain_number(text.trim()).filter(|per| *per > 0 && is_exact);
         per.map(Self).ok_or_else(|| {
             "write a number above 0 with a decimal point and no separators, such as 1.00".into()
         })

@@ -11,14 +11,14 @@ use wmall_chain_runtime::points::{Change, Customer, ENTRY_CONFLICT, Entry, MAX_E
 use wmall_chain_runtime::{explain, result_code};
 use wmall_client::{ChainError, RecordError, Recording};
 
-use crate::amount::show;
+use crate::amount::format_amount;
 use crate::error::{BadRow, TillError, invalid, quoted};
-use crate::findings::{Findings, PREVIEW};
-use crate::notation::Notation;
+use crate::findings::{Findings, PREVIEW_ROWS};
+use crate::notation::AmountNotation;
 use crate::profile::Profile;
-use crate::rows::{Layout, Rows, is_total, renamed};
+use crate::rows::{ColumnLayout, RowReader, is_total, parse_column_names};
 use crate::text::FileOptions;
-use crate::till::{self, CONCURRENT_READS, Till, patiently};
+use crate::till::{self, CONCURRENT_READS, Till, with_retries};
 
 const MAX_MEMBERS: usize = 1_000_000;
 /// A billion points, with nine decimals.
@@ -33,7 +33,7 @@ impl FromStr for BalanceColumns {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        renamed(["member", "points"], text).map(Self)
+        parse_column_names(["member", "points"], text).map(Self)
     }
 }
 
@@ -96,7 +96,7 @@ async fn bind_secret(till: &Till) -> Result<(), TillError> {
     let entries = [
         Entry {
             reference: sale.clone(),
-            change: till::change(marker, 1, false),
+            change: till::award_or_deduct(marker, 1, false),
         },
         Entry {
             reference: format!("{sale}-reversed"),
@@ -107,7 +107,7 @@ async fn bind_secret(till: &Till) -> Result<(), TillError> {
         },
     ];
 
-    match patiently(|| {
+    match with_retries(|| {
         till.chain
             .record_entries(&till.key, till.program.merchant, &entries)
     })
@@ -135,29 +135,29 @@ impl Balances {
         options: &FileOptions,
     ) -> Result<Self, TillError> {
         let hint = "name the file's columns, such as --columns member=card,points=balance";
-        let layout = Layout {
+        let layout = ColumnLayout {
             names: columns.0.clone(),
             required: 2,
             essential: &[0, 1],
-            prose: None,
+            free_text: None,
             hint,
         };
-        let mut rows = Rows::open(input, &layout, options)?;
+        let mut rows = RowReader::open(input, &layout, options)?;
 
         let mut findings = Findings {
             encoding: rows.encoding,
             ..Findings::default()
         };
-        let mut notation = Notation::new(options.decimal, ROW_HINT);
+        let mut notation = AmountNotation::new(options.decimal, ROW_HINT);
         // The decimal mark may be unknown until the last row, so keep each balance as read with
         // either mark.
-        let mut unmarked = BTreeMap::<String, _>::new();
+        let mut readings = BTreeMap::<String, _>::new();
         let profile = Profile::default();
 
         while let Some(next) = rows.next().transpose() {
             findings
                 .bad_rows
-                .keep(next.and_then(|(line, [member, points])| {
+                .ok_or_record(next.and_then(|(line, [member, points])| {
                     let member = profile
                         .member(&member)
                         .map_err(|why| invalid(line, why, ROW_HINT))?;
@@ -165,7 +165,7 @@ impl Balances {
                         return Ok(());
                     };
                     let points = notation.read(line, &points)?;
-                    match *unmarked.entry(member.into()).or_insert((line, points)) {
+                    match *readings.entry(member.into()).or_insert((line, points)) {
                         (first, other) if other != points => Err(invalid(
                             line,
                             format!("line {first} gives {} other points", quoted(member)),
@@ -178,7 +178,7 @@ impl Balances {
                     }
                 }))?;
 
-            if unmarked.len() > MAX_MEMBERS {
+            if readings.len() > MAX_MEMBERS {
                 return Err(invalid(
                     1,
                     format!("the file has more than {MAX_MEMBERS} members"),
@@ -187,21 +187,27 @@ impl Balances {
             }
         }
 
-        if unmarked.is_empty() {
+        if readings.is_empty() {
             findings.warn("no row has a member".into());
         }
-        let mark = findings.bad_rows.keep(notation.mark())?.unwrap_or(0);
+        let mark = findings
+            .bad_rows
+            .ok_or_record(notation.mark_index())?
+            .unwrap_or(0);
         let members = BTreeMap::from_iter(
-            unmarked
+            readings
                 .into_iter()
                 .map(|(member, (line, both))| (member, (line, both[mark]))),
         );
 
         let shown = members
             .iter()
-            .take(PREVIEW)
+            .take(PREVIEW_ROWS)
             .map(|(member, (line, points))| {
-                format!("line {line}: member {member:?}: {} points", show(*points))
+                format!(
+                    "line {line}: member {member:?}: {} points",
+                    format_amount(*points)
+                )
             });
         findings.preview.extend(shown);
         Ok(Self { members, findings })
@@ -211,7 +217,7 @@ impl Balances {
     pub fn totals(&self) -> (u64, String) {
         (
             self.members.len() as u64,
-            show(self.members.values().map(|(_, points)| points).sum()),
+            format_amount(self.members.values().map(|(_, points)| points).sum()),
         )
     }
 
@@ -231,7 +237,7 @@ impl Balances {
                     line,
                     format!(
                         "{} has more decimals than the merchant's points",
-                        show(points)
+                        format_amount(points)
                     ),
                     "round the balances",
                 ));
@@ -239,7 +245,8 @@ impl Balances {
 
             let member = till.secret.exact_member(number);
             let reference = format!("opening-{}", data_encoding::HEXLOWER.encode(&member.0));
-            let change = till::change(member, (points.abs() / scale(till)) as u64, points < 0);
+            let change =
+                till::award_or_deduct(member, (points.abs() / scale(till)) as u64, points < 0);
             groups.push((line as usize, vec![Entry { reference, change }]));
         }
         groups.sort_by_key(|(line, _)| *line);
@@ -247,13 +254,13 @@ impl Balances {
         bind_secret(till).await?;
         let mut recording = Recording::default();
         for part in groups.chunks(MAX_ENTRIES) {
-            let batch = patiently(|| till.record_groups(part.to_vec())).await;
+            let batch = with_retries(|| till.record_groups(part.to_vec())).await;
             let batch = batch.map_err(|source| TillError::Ledger {
                 line: part[0].0 as u64,
                 source,
             })?;
 
-            till::add(&mut recording, batch.entries);
+            till::add_recording(&mut recording, batch.entries);
             for (line, code) in batch.rejected {
                 let (reason, hint) = match code {
                     ENTRY_CONFLICT => (
@@ -307,13 +314,14 @@ impl Balances {
                 ledger if ledger == own => comparison.equal += 1,
                 ledger => comparison.differences.push(Difference {
                     member,
-                    own: show(own),
-                    ledger: show(ledger),
+                    own: format_amount(own),
+                    ledger: format_amount(ledger),
                 }),
             }
         }
 
-        comparison.unlisted = (unlisted > 0).then(|| show(i128::from(unlisted) * scale(till)));
+        comparison.unlisted =
+            (unlisted > 0).then(|| format_amount(i128::from(unlisted) * scale(till)));
         Ok(comparison)
     }
 }

@@ -24,18 +24,18 @@ use wmall_runtime::Bounded;
 use wmall_runtime::tls::TlsFiles;
 
 use crate::amount::Per;
-use crate::notices::{Failure, Notifier};
+use crate::notices::{BoxError, Notifier};
 use crate::profile::Profile;
-use crate::queue::{self, Pushed, Queue, Queued};
+use crate::queue::{self, PushOutcome, Queue, QueuedSale};
 use crate::till::{self, DAILY_LIMIT, Till};
 use crate::webhook::Webhook;
 
 const MAX_BODY: usize = 1 << 20;
 /// The maximum number of connections, and the maximum lifetime of each.
 const CONNECTIONS: (usize, Duration) = (256, Duration::from_secs(120));
-const RECORD: &str = "record the queued sales";
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
-const MAX_PAUSE: Duration = Duration::from_secs(15);
+const RECORD_TASK: &str = "record the queued sales";
+const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(15);
 
 /// The settings of a [`Connector`].
 pub struct ConnectorOptions {
@@ -65,17 +65,17 @@ pub struct Source {
     pub members: Option<PathBuf>,
 }
 
-struct Shared {
+struct ConnectorState {
     till: Till,
     webhook: Webhook,
-    queue: Arc<Mutex<Queue<Queued>>>,
+    queue: Arc<Mutex<Queue<QueuedSale>>>,
     has_sales: Notify,
     notifier: Option<Notifier>,
     /// Why the last attempt at each task failed.
     errors: Mutex<BTreeMap<&'static str, String>>,
 }
 
-impl Shared {
+impl ConnectorState {
     fn report(&self, task: &'static str, error: Option<&dyn std::fmt::Display>) {
         let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
         match error {
@@ -90,14 +90,14 @@ impl Shared {
     /// Sends the next batch, and waits for a sale if the queue is then empty. A sale that exceeds
     /// the daily limit stays queued, as do later entries about that sale, while the rest of the
     /// queue is sent.
-    async fn send(&self) -> Result<(), Failure> {
+    async fn send(&self) -> Result<(), BoxError> {
         let mut postponed = BTreeSet::new();
         // The number of postponed entries at the front of the queue.
         let mut kept = 0;
         loop {
             let waiting =
-                queue::with(&self.queue, move |queue| queue.read(kept, MAX_ENTRIES)).await?;
-            let is_postponed = |sale: &&Queued| postponed.contains(sale.subject());
+                queue::with_lock(&self.queue, move |queue| queue.read(kept, MAX_ENTRIES)).await?;
+            let is_postponed = |sale: &&QueuedSale| postponed.contains(sale.sale_reference());
             if let count @ 1.. = waiting.iter().take_while(is_postponed).count() {
                 kept += count;
                 continue;
@@ -105,7 +105,8 @@ impl Shared {
 
             let count = (0..waiting.len())
                 .take_while(|at| {
-                    !is_postponed(&&waiting[*at]) && till::fits(&waiting[..*at], &waiting[*at])
+                    !is_postponed(&&waiting[*at])
+                        && till::fits_in_batch(&waiting[..*at], &waiting[*at])
                 })
                 .count();
             let batch = self.till.record(&waiting[..count]).await?;
@@ -115,18 +116,21 @@ impl Shared {
             for (index, sale) in waiting[..count].iter().enumerate() {
                 match rejected.get(&index) {
                     Some(&DAILY_LIMIT) => {
-                        postponed.insert(sale.subject().to_string());
+                        postponed.insert(sale.sale_reference().to_string());
                         kept += 1;
                     }
                     Some(code) => {
-                        let reason = till::reason(&sale.reference, *code);
-                        queue::with(&self.queue, move |queue| queue.reject(kept, &reason)).await?;
-                    }
-                    None if batch.skipped.contains(&index) => {
-                        queue::with(&self.queue, move |queue| queue.reject(kept, till::SKIPPED))
+                        let reason = till::rejection_reason(&sale.reference, *code);
+                        queue::with_lock(&self.queue, move |queue| queue.reject(kept, &reason))
                             .await?;
                     }
-                    None => queue::with(&self.queue, move |queue| queue.remove(kept)).await?,
+                    None if batch.skipped.contains(&index) => {
+                        queue::with_lock(&self.queue, move |queue| {
+                            queue.reject(kept, till::REFUND_SKIPPED)
+                        })
+                        .await?;
+                    }
+                    None => queue::with_lock(&self.queue, move |queue| queue.remove(kept)).await?,
                 }
             }
 
@@ -140,30 +144,30 @@ impl Shared {
             }
         }
 
-        if queue::with(&self.queue, |queue| Ok(queue.len())).await? == 0 {
-            self.report(RECORD, None);
+        if queue::with_lock(&self.queue, |queue| Ok(queue.len())).await? == 0 {
+            self.report(RECORD_TASK, None);
             self.has_sales.notified().await;
         }
         Ok(())
     }
 
     /// Runs `step` forever, with exponential backoff after failures.
-    async fn repeat<F: Future<Output = Result<(), Failure>>>(
+    async fn repeat<F: Future<Output = Result<(), BoxError>>>(
         &self,
         task: &'static str,
         step: impl Fn() -> F,
     ) -> Infallible {
-        let mut pause = FIRST_PAUSE;
+        let mut pause = INITIAL_BACKOFF;
         loop {
             let error = step().await.err();
             self.report(task, error.as_ref().map(|error| error as _));
             if error.is_none() {
-                pause = FIRST_PAUSE;
+                pause = INITIAL_BACKOFF;
                 continue;
             }
 
             tokio::time::sleep(pause).await;
-            pause = MAX_PAUSE.min(pause * 2);
+            pause = MAX_BACKOFF.min(pause * 2);
         }
     }
 
@@ -194,7 +198,11 @@ fn fail(status: StatusCode, code: &str, reason: &str) -> Response {
     )
 }
 
-async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: Bytes) -> Response {
+async fn receive(
+    State(shared): State<Arc<ConnectorState>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
     let skipped = || {
         respond(
             StatusCode::OK,
@@ -210,7 +218,7 @@ async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: By
     }
 
     let sale = match shared.webhook.parse(&body) {
-        Ok(Some(sale)) => shared.till.hashed(sale),
+        Ok(Some(sale)) => shared.till.hash_member(sale),
         Ok(None) => return skipped(),
         Err(reason) => {
             // Log the reason, because a hosted till does not show the response to its merchant.
@@ -222,7 +230,7 @@ async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: By
 
     // The notification is sent from the blocking thread, because a closed connection cancels this handler.
     let sender = shared.clone();
-    let pushed = queue::with(&shared.queue, move |queue| {
+    let pushed = queue::with_lock(&shared.queue, move |queue| {
         queue.push(&sale).inspect(|_| sender.has_sales.notify_one())
     })
     .await;
@@ -232,16 +240,16 @@ async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: By
     );
 
     match pushed {
-        Ok(Pushed::Stored) => respond(
+        Ok(PushOutcome::Stored) => respond(
             StatusCode::ACCEPTED,
             &json!({ "status": "queued", "points": points }),
         ),
-        Ok(Pushed::Conflict) => fail(
+        Ok(PushOutcome::Conflict) => fail(
             StatusCode::CONFLICT,
             "reference_used",
             "a queued sale has this reference with other content",
         ),
-        Ok(Pushed::Full) => fail(
+        Ok(PushOutcome::Full) => fail(
             StatusCode::SERVICE_UNAVAILABLE,
             "queue_full",
             "the queue is full; retry later",
@@ -254,12 +262,15 @@ async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: By
     }
 }
 
-async fn health(State(shared): State<Arc<Shared>>) -> Response {
-    let sales = queue::with(&shared.queue, |queue| Ok((queue.len(), queue.rejected()?))).await;
+async fn health(State(shared): State<Arc<ConnectorState>>) -> Response {
+    let sales = queue::with_lock(&shared.queue, |queue| {
+        Ok((queue.len(), queue.rejected_count()?))
+    })
+    .await;
     let notices = match &shared.notifier {
         Some(notifier) => {
-            queue::with(&notifier.queue, |queue| {
-                Ok((queue.len(), queue.rejected()?))
+            queue::with_lock(&notifier.queue, |queue| {
+                Ok((queue.len(), queue.rejected_count()?))
             })
             .await
         }
@@ -295,7 +306,7 @@ async fn health(State(shared): State<Arc<Shared>>) -> Response {
 
 /// A webhook server whose queue is open and whose socket is bound.
 pub struct Connector {
-    shared: Arc<Shared>,
+    shared: Arc<ConnectorState>,
     listener: Bounded,
 }
 
@@ -327,15 +338,15 @@ impl Connector {
             webhook_secret,
             per,
         } = options;
-        let at = |place: &dyn std::fmt::Display, error: io::Error| {
+        let with_context = |place: &dyn std::fmt::Display, error: io::Error| {
             io::Error::other(format!("{place}: {error}"))
         };
 
         let queue = Queue::open(&directory, &till.program.merchant)
-            .map_err(|error| at(&directory.display(), error))?;
+            .map_err(|error| with_context(&directory.display(), error))?;
         let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS)
             .await
-            .map_err(|error| at(&listen, error))?;
+            .map_err(|error| with_context(&listen, error))?;
         let webhook = Webhook::new(source.profile, &webhook_secret, source.public_url, per)
             .map_err(io::Error::other)?;
 
@@ -355,7 +366,7 @@ impl Connector {
         }
 
         let queue = Arc::new(Mutex::new(queue));
-        let shared = Shared {
+        let shared = ConnectorState {
             till,
             webhook,
             queue,
@@ -393,7 +404,7 @@ impl Connector {
 
         tokio::select! {
             served = axum::serve(self.listener, routes) => served,
-            never = self.shared.repeat(RECORD, || self.shared.send()) => match never {},
+            never = self.shared.repeat(RECORD_TASK, || self.shared.send()) => match never {},
             never = self.shared.notify() => match never {},
         }
     }

@@ -9,9 +9,9 @@ use encoding_rs::{GBK, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use crate::error::quoted;
 
 /// The number of bytes of non-ASCII lines to sample.
-const SAMPLE: usize = 256 << 10;
+const SAMPLE_BYTES: usize = 256 << 10;
 /// With this many different bytes outside ASCII, the detector's result counts as certain.
-const ENOUGH: usize = 24;
+const MIN_DISTINCT_BYTES: usize = 24;
 
 /// A character encoding. It is parsed from a name such as `utf-8`, `gbk`, `big5` or `windows-1252`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl FromStr for Encoding {
     }
 }
 
-pub(crate) struct Detected {
+pub(crate) struct DetectedEncoding {
     pub(crate) encoding: &'static encoding_rs::Encoding,
     /// If the encoding is uncertain, an explanation with sample text in the candidate encodings.
     pub(crate) doubt: Option<String>,
@@ -54,7 +54,7 @@ fn is_western(sample: &[u8]) -> bool {
     })
 }
 
-fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
+fn detect_legacy_encoding(sample: &[u8], has_utf_8: bool) -> DetectedEncoding {
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
     detector.feed(sample, true);
     let guess = detector.guess(None, Utf8Detection::Deny);
@@ -63,7 +63,7 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
         |encoding: &'static encoding_rs::Encoding| encoding.decode_without_bom_handling(sample).0;
 
     if is_western(sample) && read(guess) == read(WINDOWS_1252) {
-        return Detected {
+        return DetectedEncoding {
             encoding: WINDOWS_1252,
             doubt: None,
             is_mixed: false,
@@ -72,7 +72,11 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
 
     let variety =
         std::collections::BTreeSet::from_iter(sample.iter().filter(|byte| !byte.is_ascii())).len();
-    let encoding = if variety >= ENOUGH { guess } else { in_china };
+    let encoding = if variety >= MIN_DISTINCT_BYTES {
+        guess
+    } else {
+        in_china
+    };
     let example = |encoding: &'static encoding_rs::Encoding| {
         let text = String::from_iter(
             read(encoding)
@@ -93,11 +97,11 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
             "some lines are UTF-8, and others have {}",
             example(encoding)
         )),
-        false => (variety < ENOUGH)
+        false => (variety < MIN_DISTINCT_BYTES)
             .then(|| format!("it has {}, or {}", example(encoding), example(other))),
     };
 
-    Detected {
+    DetectedEncoding {
         encoding,
         doubt,
         is_mixed: has_utf_8,
@@ -105,7 +109,7 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
 }
 
 /// Describes the ambiguity if valid UTF-8 text could equally be a few words of GBK, such as 茅台.
-fn doubt_of_utf_8(text: &str) -> Option<String> {
+fn gbk_ambiguity(text: &str) -> Option<String> {
     let word = text
         .split(|c: char| c.is_ascii() && !c.is_ascii_alphabetic())
         .find(|word| word.len() >= 4 && !word.contains(|c: char| c.is_ascii()))?;
@@ -121,7 +125,7 @@ fn doubt_of_utf_8(text: &str) -> Option<String> {
     })
 }
 
-pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
+pub(crate) fn detect(input: impl Read) -> io::Result<DetectedEncoding> {
     let mut input = BufReader::new(input);
     let start = input.fill_buf()?;
     let marked = encoding_rs::Encoding::for_bom(start)
@@ -137,7 +141,7 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
     let mut has_utf_8 = false;
     let mut valid = String::new();
     while marked.is_none()
-        && sample.len() < SAMPLE
+        && sample.len() < SAMPLE_BYTES
         && input.by_ref().take(1 << 20).read_to_end(&mut piece)? > 0
     {
         let is_end = |byte: &u8| b"\r\n".contains(byte);
@@ -160,7 +164,7 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
                         .matches(|c| ('一'..='龥').contains(&c))
                         .nth(1)
                         .is_some();
-                    valid.extend((valid.len() < SAMPLE).then_some(text));
+                    valid.extend((valid.len() < SAMPLE_BYTES).then_some(text));
                 }
                 Err(_) => sample.extend(line),
             }
@@ -169,13 +173,13 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
     }
 
     Ok(if sample.is_empty() {
-        Detected {
+        DetectedEncoding {
             encoding: marked.unwrap_or(UTF_8),
-            doubt: doubt_of_utf_8(&valid),
+            doubt: gbk_ambiguity(&valid),
             is_mixed: false,
         }
     } else {
-        weigh(&sample, has_utf_8)
+        detect_legacy_encoding(&sample, has_utf_8)
     })
 }
 
@@ -195,7 +199,7 @@ pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
             format!("{cause}; save it as UTF-8"),
         )
     };
-    let Detected {
+    let DetectedEncoding {
         encoding, doubt, ..
     } = detect(bytes)?;
     let (text, _, is_malformed) = encoding.decode(bytes);

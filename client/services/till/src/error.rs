@@ -106,7 +106,10 @@ impl BadRows {
 
     /// Records a `TillError::Invalid` as a bad row and returns `None`, so that reading can
     /// continue. Other errors are returned.
-    pub(crate) fn keep<T>(&mut self, result: Result<T, TillError>) -> Result<Option<T>, TillError> {
+    pub(crate) fn ok_or_record<T>(
+        &mut self,
+        result: Result<T, TillError>,
+    ) -> Result<Option<T>, TillError> {
         let Err(TillError::Invalid {
             line,
             why: reason,

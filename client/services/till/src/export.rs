@@ -6,17 +6,17 @@ use wmall_chain_runtime::points::ENTRY_CONFLICT;
 use wmall_chain_runtime::{explain, result_code};
 use wmall_client::{RecordError, Recording};
 
-use crate::amount::{DecimalMark, Per, show};
+use crate::amount::{DecimalMark, Per, format_amount};
 use crate::error::{BadRow, BadRows, TillError, invalid, quoted};
-use crate::findings::{Findings, PREVIEW, Totals};
-use crate::notation::Notation;
+use crate::findings::{Findings, PREVIEW_ROWS, Totals};
+use crate::notation::AmountNotation;
 use crate::profile::{FileFields, Lines, Profile};
-use crate::receipts::{self, Overlaps, Placed, Row};
-use crate::repeats::{Groups, Spool};
-use crate::rows::{Columns, Layout, Rows, UNUSED, folded, is_total};
-use crate::sale::{Refund, Statement, Status, id, reference};
+use crate::receipts::{self, RefundOverlaps, SaleAtLine, SaleRow};
+use crate::repeats::{Spool, SpooledGroups};
+use crate::rows::{ColumnLayout, Columns, RowReader, UNUSED_COLUMN, is_total, normalise_name};
+use crate::sale::{ParsedSale, Refund, Status, parse_id, parse_reference};
 use crate::text::FileOptions;
-use crate::till::{self, DAILY_LIMIT, Till, patiently};
+use crate::till::{self, DAILY_LIMIT, Till, with_retries};
 
 const MAX_ROWS: u64 = 10_000_000;
 /// The import stops once this many sales of one batch exceed the daily limit.
@@ -45,7 +45,7 @@ impl ExportOptions {
     }
 
     /// Opens the file, and finds its columns by the names in `columns` or else in the profile.
-    fn open(&self, input: impl Read) -> Result<Rows<7>, TillError> {
+    fn open(&self, input: impl Read) -> Result<RowReader<7>, TillError> {
         let missing = || {
             invalid(
                 1,
@@ -64,7 +64,7 @@ impl ExportOptions {
             ..
         } = self.profile.file.clone().ok_or_else(missing)?;
 
-        let usual = [
+        let profile_names = [
             Some(reference),
             Some(member),
             Some(amount),
@@ -74,28 +74,27 @@ impl ExportOptions {
             sale,
         ];
         let names = std::array::from_fn(|role| {
-            let name = self.columns.0[role].as_deref().or(usual[role].as_deref());
+            let name = self.columns.0[role]
+                .as_deref()
+                .or(profile_names[role].as_deref());
             name.filter(|name| *name != "none")
-                .map_or(UNUSED.into(), folded)
+                .map_or(UNUSED_COLUMN.into(), normalise_name)
         });
 
-        let layout = Layout {
+        let layout = ColumnLayout {
             names,
             required: 3,
             essential: &[0, 2],
-            prose: None,
+            free_text: None,
             hint: COLUMNS_HINT,
         };
-        let rows = Rows::open(input, &layout, &self.file)?;
+        let rows = RowReader::open(input, &layout, &self.file)?;
 
         let is_needed =
             |role: usize| self.columns.0[role].is_some() || !self.profile.statuses.others_are_paid;
-        match layout
-            .names
-            .iter()
-            .enumerate()
-            .find(|(role, name)| *name != UNUSED && is_needed(*role) && !rows.has(*role))
-        {
+        match layout.names.iter().enumerate().find(|(role, name)| {
+            *name != UNUSED_COLUMN && is_needed(*role) && !rows.has_column(*role)
+        }) {
             Some((_, name)) => Err(invalid(
                 1,
                 format!("the header has no column {}", quoted(name)),
@@ -108,12 +107,12 @@ impl ExportOptions {
 
 /// A row that is read before the file's decimal mark is known. Its amount and its refunded amount
 /// each have one value per possible mark.
-type Unmarked = (Row, [[i128; 2]; 2]);
+type UnresolvedRow = (SaleRow, [[i128; 2]; 2]);
 
 /// A till export that has been read. Its sales are in a temporary file.
 pub struct Export {
     /// In file order, except that refunds of named sales come last, because an export may start with its newest row.
-    sales: Spool<Placed>,
+    sales: Spool<SaleAtLine>,
     /// What the export contains.
     pub totals: Totals,
     /// The file's encoding, preview, warnings and bad rows.
@@ -124,7 +123,7 @@ pub struct Export {
     pub not_paid: u64,
 }
 
-fn preview((line, amount, sale): &Placed) -> String {
+fn preview((line, amount, sale): &SaleAtLine) -> String {
     let effect = match &sale.refund {
         Some(Refund::Leaves(_)) if sale.points == 0 => "void".into(),
         Some(Refund::Leaves(kept)) => {
@@ -139,7 +138,7 @@ fn preview((line, amount, sale): &Placed) -> String {
     format!(
         "line {line}: reference {:?}, member {member:?}, amount {}: {effect}",
         sale.reference,
-        show(*amount)
+        format_amount(*amount)
     )
 }
 
@@ -186,12 +185,12 @@ impl Export {
             sales: Spool::new()?,
             totals: Totals::default(),
             findings,
-            ignored_columns: rows.ignored(),
+            ignored_columns: rows.ignored_columns(),
             not_paid: 0,
         };
 
-        let mut notation = Notation::new(options.file.decimal, ROW_HINT);
-        let mut unmarked = Spool::<Unmarked>::new()?;
+        let mut notation = AmountNotation::new(options.file.decimal, ROW_HINT);
+        let mut unresolved = Spool::<UnresolvedRow>::new()?;
         while let Some(next) = rows.next().transpose() {
             this.totals.rows += 1;
             if this.totals.rows > MAX_ROWS {
@@ -201,31 +200,32 @@ impl Export {
                     "split it",
                 ));
             }
-            let row = next
-                .and_then(|(line, fields)| this.parse(line, fields, &rows, options, &mut notation));
-            if let Some(row) = this.findings.bad_rows.keep(row)?.flatten() {
-                unmarked.push(&row)?;
+            let row = next.and_then(|(line, fields)| {
+                this.parse_row(line, fields, &rows, options, &mut notation)
+            });
+            if let Some(row) = this.findings.bad_rows.ok_or_record(row)?.flatten() {
+                unresolved.push(&row)?;
             }
         }
 
-        if let Some(mark) = this.findings.bad_rows.keep(notation.mark())? {
-            this.group(unmarked, mark, options.lines(), per)?;
+        if let Some(mark) = this.findings.bad_rows.ok_or_record(notation.mark_index())? {
+            this.join_rows(unresolved, mark, options.lines(), per)?;
         }
         Ok(this)
     }
 
     /// Parses one row. Returns `None` if the row cannot affect any points.
-    fn parse(
+    fn parse_row(
         &mut self,
         line: u64,
         fields: [String; 7],
-        rows: &Rows<7>,
+        rows: &RowReader<7>,
         options: &ExportOptions,
-        notation: &mut Notation,
-    ) -> Result<Option<Unmarked>, TillError> {
+        notation: &mut AmountNotation,
+    ) -> Result<Option<UnresolvedRow>, TillError> {
         let [receipt, member, amount, status, kind, refunded, sale] = &fields;
         let bad_row = |why: String| invalid(line, why, ROW_HINT);
-        let (rest, has_total_label) = rows.rest();
+        let (ignored_hash, has_total_label) = rows.summarise_ignored();
 
         if options.lines() == Some(Lines::Once) && amount.is_empty() {
             return Ok(None);
@@ -246,7 +246,7 @@ impl Export {
         let mut statuses = vec![Status::Paid];
         for (_, text) in [(3, status), (4, kind)]
             .into_iter()
-            .filter(|(role, _)| rows.has(*role))
+            .filter(|(role, _)| rows.has_column(*role))
         {
             match options.profile.status(text) {
                 Ok(Some(known)) => statuses.push(known),
@@ -271,7 +271,7 @@ impl Export {
         let may_inherit =
             options.lines() == Some(Lines::Sum) || status == Status::Refund || !sale.is_empty();
         if member.is_none() && (!may_inherit || receipt.is_empty()) {
-            if amount.starts_with('-') && !rows.has(6) {
+            if amount.starts_with('-') && !rows.has_column(6) {
                 self.findings.warn("refunds without a member are skipped; if a column names their sale, add --columns sale=HEADER".into());
             }
             self.totals.without_member += 1;
@@ -291,13 +291,13 @@ impl Export {
             );
         }
 
-        let says = Statement {
-            reference: reference(receipt).map_err(bad_row)?.into(),
+        let statement = ParsedSale {
+            reference: parse_reference(receipt).map_err(bad_row)?.into(),
             member: member.map(Into::into),
             status,
             amount: 0,
             refunded: 0,
-            sale: Some(id("sale", sale).map_err(bad_row)?)
+            sale: Some(parse_id("sale", sale).map_err(bad_row)?)
                 .filter(|sale| !["", "-"].contains(sale))
                 .map(Into::into),
         };
@@ -307,15 +307,19 @@ impl Export {
             notation.read(line, refunded)?
         };
         Ok(Some((
-            Row { line, rest, says },
+            SaleRow {
+                line,
+                ignored_hash,
+                statement,
+            },
             [notation.read(line, amount)?, refunded],
         )))
     }
 
     /// Joins the rows into sales, and completes the totals.
-    fn group(
+    fn join_rows(
         &mut self,
-        mut unmarked: Spool<Unmarked>,
+        mut unresolved: Spool<UnresolvedRow>,
         mark: usize,
         lines: Option<Lines>,
         per: Per,
@@ -327,18 +331,18 @@ impl Export {
             ..
         } = self;
 
-        let mut references = Groups::new()?;
-        let mut members = Groups::new()?;
-        let mut last = 0;
-        for row in unmarked.read()? {
+        let mut references = SpooledGroups::new()?;
+        let mut members = SpooledGroups::new()?;
+        let mut last_line = 0;
+        for row in unresolved.read()? {
             let (mut row, amounts) = row?;
-            [row.says.amount, row.says.refunded] = amounts.map(|both| both[mark]);
-            last = row.line;
-            row.says
+            [row.statement.amount, row.statement.refunded] = amounts.map(|both| both[mark]);
+            last_line = row.line;
+            row.statement
                 .member
                 .iter()
                 .try_for_each(|member| members.push(member, ()))?;
-            references.push(&row.says.reference.clone(), row)?;
+            references.push(&row.statement.reference.clone(), row)?;
         }
 
         members.for_each(|_| {
@@ -346,11 +350,11 @@ impl Export {
             Ok(())
         })?;
 
-        let mut ordered = Groups::new()?;
-        let mut overlaps = Overlaps::new()?;
+        let mut ordered = SpooledGroups::new()?;
+        let mut overlaps = RefundOverlaps::new()?;
         references.for_each(|rows| {
             let rows = Vec::from_iter(rows.iter().map(|(_, row)| row));
-            let Some(found) = findings.bad_rows.keep(receipts::sales(&rows, lines, per))? else {
+            let Some(found) = findings.bad_rows.ok_or_record(receipts::sales(&rows, lines, per))? else {
                 return Ok(());
             };
 
@@ -368,8 +372,8 @@ findings.warn("some refunds have only the reference of a sale outside this file,
 }
 
 for placed in found {
-                let is_late = matches!(placed.2.refund, Some(Refund::Of { .. }));
-                ordered.push_numbered(placed.0 + if is_late { last } else { 0 }, 2 * last, placed)?;
+                let sorts_last = matches!(placed.2.refund, Some(Refund::Of { .. }));
+                ordered.push_numbered(placed.0 + if sorts_last { last_line } else { 0 }, 2 * last_line, placed)?;
             }
             Ok(())
         })?;
@@ -380,7 +384,7 @@ for placed in found {
                 totals.count(&placed.2);
                 findings
                     .preview
-                    .extend((findings.preview.len() < PREVIEW).then(|| preview(placed)));
+                    .extend((findings.preview.len() < PREVIEW_ROWS).then(|| preview(placed)));
                 if placed.2.has_effect() {
                     sales.push(placed)?;
                 }
@@ -425,10 +429,10 @@ for placed in found {
     ) -> Result<(Recording, BadRows), TillError> {
         self.findings.bad_rows.check()?;
 
-        let mut all = self
+        let mut pending = self
             .sales
             .read()?
-            .map(|placed| placed.map(|(line, _, sale)| (line, till.hashed(sale))))
+            .map(|placed| placed.map(|(line, _, sale)| (line, till.hash_member(sale))))
             .peekable();
         let mut recording = Recording::default();
         let mut rejected = BadRows::default();
@@ -436,9 +440,9 @@ for placed in found {
         loop {
             let mut lines = Vec::new();
             let mut sales = Vec::new();
-            while let Some(next) = all.next_if(|next| {
+            while let Some(next) = pending.next_if(|next| {
                 next.as_ref()
-                    .map_or(true, |(_, sale)| till::fits(&sales, sale))
+                    .map_or(true, |(_, sale)| till::fits_in_batch(&sales, sale))
             }) {
                 let (line, sale) = next?;
                 lines.push(line);
@@ -448,7 +452,7 @@ for placed in found {
                 return Ok((recording, rejected));
             };
 
-            let batch = patiently(|| till.record(&sales))
+            let batch = with_retries(|| till.record(&sales))
                 .await
                 .map_err(|source| TillError::Ledger { line, source })?;
             if batch
@@ -479,7 +483,7 @@ for placed in found {
             }
             for index in batch.skipped {
                 self.findings
-                    .warn(format!("line {}: {}", lines[index], till::SKIPPED));
+                    .warn(format!("line {}: {}", lines[index], till::REFUND_SKIPPED));
             }
 
             for (index, code) in batch.rejected {
@@ -493,14 +497,14 @@ for placed in found {
                 };
                 rejected.push(BadRow {
                     line: lines[index],
-                    reason: till::reason(&reference, code),
+                    reason: till::rejection_reason(&reference, code),
                     hint,
                     result: Some(code),
                     reference,
                 });
             }
 
-            till::add(&mut recording, batch.entries);
+            till::add_recording(&mut recording, batch.entries);
             progress(recording);
         }
     }

@@ -8,7 +8,7 @@ use crate::error::BadRows;
 use crate::sale::{Refund, Sale};
 
 /// Number of rows that a preview shows.
-pub(crate) const PREVIEW: usize = 10;
+pub(crate) const PREVIEW_ROWS: usize = 10;
 
 /// What an export contains. Points are whole points.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]

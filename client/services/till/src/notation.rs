@@ -1,12 +1,12 @@
 //! Finds the decimal mark and the currency that all amounts of a file share.
 
-use crate::amount::{DecimalMark, Written};
+use crate::amount::{AmountText, DecimalMark};
 use crate::error::{TillError, invalid, quoted};
 
 const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 
 /// What the amounts so far reveal about the file's decimal mark and currency.
-pub(crate) struct Notation {
+pub(crate) struct AmountNotation {
     /// For each of [`MARKS`], whether all amounts so far are valid with that mark.
     fits: [bool; 2],
     /// The line and text of the first amount whose value depends on the mark.
@@ -16,7 +16,7 @@ pub(crate) struct Notation {
     hint: &'static str,
 }
 
-impl Notation {
+impl AmountNotation {
     /// Starts reading a file's amounts. If `mark` is `None`, the decimal mark is inferred from
     /// them.
     pub(crate) fn new(mark: Option<DecimalMark>, hint: &'static str) -> Self {
@@ -31,15 +31,15 @@ impl Notation {
 
     /// Returns an amount's value under each of [`MARKS`].
     pub(crate) fn read(&mut self, line: u64, text: &str) -> Result<[i128; 2], TillError> {
-        let narrow = |c| {
+        let to_half_width = |c| {
             if ('！'..='９').contains(&c) {
                 char::from((c as u32 - 0xfee0) as u8)
             } else {
                 c
             }
         };
-        let folded = String::from_iter(text.chars().map(narrow));
-        let written = Written::of(&folded);
+        let folded = String::from_iter(text.chars().map(to_half_width));
+        let written = AmountText::of(&folded);
         let values = MARKS.map(|mark| written.as_ref()?.value(mark));
         let Some(written) = written.filter(|_| values != [None; 2]) else {
             return Err(invalid(
@@ -85,7 +85,7 @@ impl Notation {
     }
 
     /// Returns the index of the file's mark in [`MARKS`].
-    pub(crate) fn mark(self) -> Result<usize, TillError> {
+    pub(crate) fn mark_index(self) -> Result<usize, TillError> {
         match (self.fits, self.ambiguous) {
             ([true, true], Some((line, text))) => {
                 let why = format!(

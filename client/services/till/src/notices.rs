@@ -23,21 +23,21 @@ use wmall_chain_runtime::{bills, exchange, reserve};
 use wmall_ledger::{AccountId, LedgerEvent, Receipt, Transaction, Unsigned, decode};
 use wmall_runtime::folder::write_durably;
 
-use crate::queue::{self, Item, Pushed, Queue};
+use crate::queue::{self, PushOutcome, Queue, QueueItem};
 use crate::till::Till;
 
 /// The file that holds the height of the next block to read.
-const CURSOR: &str = "height";
+const CURSOR_FILE: &str = "height";
 /// Maximum number of blocks that are read before their notices are stored.
-const BLOCKS: u64 = 500;
-const POLL: Duration = Duration::from_secs(1);
+const MAX_BLOCKS_PER_POLL: u64 = 500;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const POST_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Kind {
+enum NoticeKind {
     Redeemed,
     Sold,
     Bought,
@@ -47,7 +47,7 @@ enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Notice {
     id: String,
-    kind: Kind,
+    kind: NoticeKind,
     points: String,
     account: Option<String>,
     member_id: Option<MemberId>,
@@ -57,7 +57,7 @@ pub(crate) struct Notice {
     proven: bool,
 }
 
-impl Item for Notice {
+impl QueueItem for Notice {
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -65,7 +65,7 @@ impl Item for Notice {
 
 /// Returns the notices of a receipt. `unsigned` is `None` for a payment elsewhere, of which the
 /// merchant sees only its own part.
-fn notices(
+fn receipt_notices(
     program: &Program,
     unsigned: Option<&Unsigned>,
     receipt: &Receipt,
@@ -103,7 +103,7 @@ fn notices(
                     Some(Notice {
                         member_id: Some(member),
                         reference: entry.reference,
-                        ..notice(index, Kind::Redeemed, units, None)
+                        ..notice(index, NoticeKind::Redeemed, units, None)
                     })
                 }
                 _ => None,
@@ -115,17 +115,17 @@ fn notices(
                 .filter_map(redemption)
                 .collect();
         }
-        (Some(points::Act::Redeem { .. }), _) => Kind::Redeemed,
+        (Some(points::Act::Redeem { .. }), _) => NoticeKind::Redeemed,
         (Some(_), _) => return Vec::new(),
-        (_, Some(bills::Act::Pay { bill, .. })) if bill.in_points => Kind::Redeemed,
+        (_, Some(bills::Act::Pay { bill, .. })) if bill.in_points => NoticeKind::Redeemed,
         _ if unsigned.is_some()
             && !receipt
                 .ledger_events()
                 .any(|event| matches!(event, LedgerEvent::Transfer { .. })) =>
         {
-            Kind::Burnt
+            NoticeKind::Burnt
         }
-        _ => Kind::Sold,
+        _ => NoticeKind::Sold,
     };
 
     let is_trade = exchange::Event::of(receipt).next().is_some();
@@ -136,20 +136,20 @@ fn notices(
             from,
             to,
             units,
-        } if asset == program.asset && to == basket => Some((Kind::Sold, units, from)),
+        } if asset == program.asset && to == basket => Some((NoticeKind::Sold, units, from)),
         LedgerEvent::Transfer {
             asset,
             from,
             to,
             units,
-        } if asset == program.asset && from == basket => Some((Kind::Bought, units, to)),
+        } if asset == program.asset && from == basket => Some((NoticeKind::Bought, units, to)),
         // These points were reported when they entered the basket.
         LedgerEvent::Burn { from, .. } if from == basket => None,
         LedgerEvent::Burn { asset, from, units } if asset == program.asset => {
             Some((kind, units, from))
         }
         LedgerEvent::Issue { asset, to, units } if asset == program.asset && is_trade => {
-            Some((Kind::Bought, units, to))
+            Some((NoticeKind::Bought, units, to))
         }
         _ => None,
     });
@@ -162,14 +162,14 @@ fn notices(
 
 /// Returns the notices of an activity entry. If the merchant may see the whole transaction, they
 /// are built from its proof.
-async fn proven(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, Failure> {
+async fn entry_notices(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, BoxError> {
     let receipt: Receipt = decode(&entry.receipt.0)?;
     let reported = entry
         .transaction
         .as_ref()
         .map(|bytes| decode::<Transaction>(&bytes.0))
         .transpose()?;
-    let mut all = notices(
+    let mut all = receipt_notices(
         &till.program,
         reported.as_ref().map(|found| &found.unsigned),
         &receipt,
@@ -184,7 +184,7 @@ async fn proven(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, Failu
         let unsigned = transaction
             .ok_or("the validator has not returned the transaction")?
             .unsigned;
-        all = notices(
+        all = receipt_notices(
             &till.program,
             Some(&unsigned),
             &proof.receipt,
@@ -212,7 +212,7 @@ pub(crate) struct Notifier {
     client: reqwest::Client,
     key: hmac::Key,
     /// A file with one member number per line, for translating member ids back into numbers.
-    members: Option<PathBuf>,
+    members_file: Option<PathBuf>,
     pub(crate) queue: Arc<Mutex<Queue<Notice>>>,
 }
 
@@ -224,8 +224,8 @@ impl Notifier {
         directory: &Path,
         url: &str,
         secret: &[u8],
-        members: Option<PathBuf>,
-    ) -> Result<Self, Failure> {
+        members_file: Option<PathBuf>,
+    ) -> Result<Self, BoxError> {
         let url: reqwest::Url = url.parse()?;
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         let is_local = host == "localhost"
@@ -253,42 +253,44 @@ impl Notifier {
             url,
             client: client.build()?,
             key,
-            members,
+            members_file,
             queue,
         };
 
         // Fail at startup if the file of member numbers is unreadable.
-        this.numbers(till).await?;
-        if !directory.join(CURSOR).exists() {
-            this.save(till.chain.block(None).await?.height + 1)?;
+        this.member_numbers(till).await?;
+        if !directory.join(CURSOR_FILE).exists() {
+            this.save_cursor(till.chain.block(None).await?.height + 1)?;
         }
         Ok(this)
     }
 
-    fn save(&self, height: u64) -> io::Result<()> {
+    fn save_cursor(&self, height: u64) -> io::Result<()> {
         write_durably(
             &self.directory,
-            CURSOR,
+            CURSOR_FILE,
             format!("{height}\n").as_bytes(),
             0o600,
         )
     }
 
     /// Queues the notices of the next final blocks. Waits a while if there are none.
-    pub(crate) async fn collect(&self, till: &Till) -> Result<(), Failure> {
-        let cursor = self.directory.join(CURSOR);
+    pub(crate) async fn collect(&self, till: &Till) -> Result<(), BoxError> {
+        let cursor = self.directory.join(CURSOR_FILE);
         let from_height: u64 = std::fs::read_to_string(&cursor)?
             .trim()
             .parse()
             .map_err(|_| format!("{} has no height", cursor.display()))?;
         if till.chain.block(None).await?.height < from_height {
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             return Ok(());
         }
 
         let rpc = till.chain.any_indexed(from_height).await?;
         let status = rpc.status().await?;
-        let last = status.final_height.min(from_height.saturating_add(BLOCKS));
+        let last = status
+            .final_height
+            .min(from_height.saturating_add(MAX_BLOCKS_PER_POLL));
         if let Some(first) = status
             .first_indexed
             .filter(|first| *first > from_height.max(1))
@@ -324,29 +326,30 @@ impl Notifier {
                     .activity(Feed::Supply(till.program.asset.0), filter, 100)
                     .await?;
                 for entry in &page.entries {
-                    found.push(proven(till, entry).await?);
+                    found.push(entry_notices(till, entry).await?);
                 }
                 before = page.next.filter(|next| Some(*next) < before);
             }
 
             for notice in found.into_iter().rev().flatten() {
-                if queue::with(&self.queue, move |queue| queue.push(&notice)).await? == Pushed::Full
+                if queue::with_lock(&self.queue, move |queue| queue.push(&notice)).await?
+                    == PushOutcome::Full
                 {
                     return Err("the queue of notices is full".into());
                 }
             }
-            self.save(last + 1)?;
+            self.save_cursor(last + 1)?;
         }
 
         if last == status.final_height {
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Returns the listed member numbers by their ids.
-    async fn numbers(&self, till: &Till) -> Result<BTreeMap<[u8; 16], String>, Failure> {
-        let Some(path) = self.members.clone() else {
+    async fn member_numbers(&self, till: &Till) -> Result<BTreeMap<[u8; 16], String>, BoxError> {
+        let Some(path) = self.members_file.clone() else {
             return Ok(BTreeMap::new());
         };
         let secret = till.secret.clone();
@@ -362,14 +365,14 @@ impl Notifier {
     }
 
     /// Posts the oldest notices. Waits a while if there are none.
-    pub(crate) async fn post(&self, till: &Till) -> Result<(), Failure> {
-        let waiting = queue::with(&self.queue, |queue| queue.read(0, 256)).await?;
+    pub(crate) async fn post(&self, till: &Till) -> Result<(), BoxError> {
+        let waiting = queue::with_lock(&self.queue, |queue| queue.read(0, 256)).await?;
         if waiting.is_empty() {
-            tokio::time::sleep(POLL / 4).await;
+            tokio::time::sleep(POLL_INTERVAL / 4).await;
             return Ok(());
         }
 
-        let numbers = self.numbers(till).await?;
+        let numbers = self.member_numbers(till).await?;
         for notice in waiting {
             let mut body = json!(notice);
             body["member"] = json!(notice.member_id.and_then(|id| numbers.get(&id.0)));
@@ -387,7 +390,7 @@ impl Notifier {
                 .send()
                 .await;
 
-            let cause = |error: reqwest::Error| {
+            let root_cause = |error: reqwest::Error| {
                 let error = error.without_url();
                 let deepest =
                     std::iter::successors(Some(&error as &dyn std::error::Error), |error| {
@@ -396,10 +399,10 @@ impl Notifier {
                     .last();
                 deepest.map(ToString::to_string).unwrap_or_default()
             };
-            match sent.map_err(cause)?.status().as_u16() {
-                200..=299 => queue::with(&self.queue, |queue| queue.remove(0)).await?,
+            match sent.map_err(root_cause)?.status().as_u16() {
+                200..=299 => queue::with_lock(&self.queue, |queue| queue.remove(0)).await?,
                 422 => {
-                    queue::with(&self.queue, |queue| {
+                    queue::with_lock(&self.queue, |queue| {
                         queue.reject(0, "the receiver responded with 422")
                     })
                     .await?

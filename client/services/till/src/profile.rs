@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::Deserialize;
 
 use crate::error::quoted;
-use crate::rows::folded;
+use crate::rows::normalise_name;
 use crate::sale::{Status, member_number};
 
 const BUILT_IN: [(&str, &str); 4] = [
@@ -16,7 +16,7 @@ const BUILT_IN: [(&str, &str); 4] = [
     ("square", include_str!("../profiles/square.toml")),
 ];
 /// What a spreadsheet shows for a formula that has failed. `#N/A`, a lookup without a result, means no member.
-const BROKEN_CELLS: [&str; 7] = [
+const FORMULA_ERRORS: [&str; 7] = [
     "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!",
 ];
 
@@ -83,7 +83,7 @@ pub(crate) enum TagEncoding {
 /// The header and format of a webhook request's HMAC-SHA256 signature.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Signature {
+pub(crate) struct SignatureFormat {
     pub(crate) header: String,
     #[serde(default)]
     pub(crate) prefix: String,
@@ -96,7 +96,7 @@ pub(crate) struct Signature {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct WebhookFields {
-    pub(crate) signature: Signature,
+    pub(crate) signature: SignatureFormat,
     pub(crate) ping: Option<String>,
     #[serde(default)]
     pub(crate) only: BTreeMap<String, String>,
@@ -145,7 +145,7 @@ impl FromStr for Profile {
             .into_iter()
             .flatten()
         {
-            *word = folded(word);
+            *word = normalise_name(word);
             if !seen.insert(word.clone()) {
                 return Err(format!("[statuses] lists {word:?} twice"));
             }
@@ -184,7 +184,7 @@ impl Profile {
     /// Returns the member number, or `None` for a guest. Internal and unstable.
     #[doc(hidden)]
     pub fn member<'a>(&self, text: &'a str) -> Result<Option<&'a str>, String> {
-        if BROKEN_CELLS.contains(&text) {
+        if FORMULA_ERRORS.contains(&text) {
             return Err(format!(
                 "the member {} is a spreadsheet's error",
                 quoted(text)
@@ -218,7 +218,7 @@ impl Profile {
             unpaid,
             others_are_paid,
         } = &self.statuses;
-        let word = folded(text);
+        let word = normalise_name(text);
 
         let all = [
             (paid, Status::Paid),

@@ -17,20 +17,22 @@ use wmall_runtime::folder::write_durably;
 use crate::sale::Sale;
 
 const MAX_QUEUED: usize = 100_000;
-const PENDING: &str = "pending";
-const REJECTED: &str = "rejected";
+const PENDING_DIR: &str = "pending";
+const REJECTED_DIR: &str = "rejected";
 /// The file that names the queue's format and merchant.
-const OWNER: &str = "owner";
+const OWNER_FILE: &str = "owner";
 
-pub(crate) trait Item: Serialize + DeserializeOwned + PartialEq + Send + 'static {
+pub(crate) trait QueueItem:
+    Serialize + DeserializeOwned + PartialEq + Send + 'static
+{
     /// Returns the key that identifies the item. A queue holds at most one item per key.
     fn key(&self) -> String;
 }
 
 /// A sale that waits for the ledger.
-pub(crate) type Queued = Sale<MemberId>;
+pub(crate) type QueuedSale = Sale<MemberId>;
 
-impl Item for Queued {
+impl QueueItem for QueuedSale {
     fn key(&self) -> String {
         match &self.refund {
             None => self.reference.clone(),
@@ -40,7 +42,7 @@ impl Item for Queued {
 }
 
 /// Locks the queue and runs `work` on a thread that may block.
-pub(crate) async fn with<I: Item, T: Send + 'static>(
+pub(crate) async fn with_lock<I: QueueItem, T: Send + 'static>(
     queue: &Arc<Mutex<Queue<I>>>,
     work: impl FnOnce(&mut Queue<I>) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
@@ -53,7 +55,7 @@ pub(crate) async fn with<I: Item, T: Send + 'static>(
 
 /// The result of [`Queue::push`].
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Pushed {
+pub(crate) enum PushOutcome {
     Stored,
     /// A queued item has the same key but different content.
     Conflict,
@@ -68,15 +70,15 @@ pub(crate) struct Queue<I> {
     _lock: FolderLock,
 }
 
-impl<I: Item> Queue<I> {
+impl<I: QueueItem> Queue<I> {
     pub(crate) fn open(directory: &Path, merchant: &AccountId) -> io::Result<Self> {
-        for name in [PENDING, REJECTED] {
+        for name in [PENDING_DIR, REJECTED_DIR] {
             fs::create_dir_all(directory.join(name))?;
         }
         let lock = FolderLock::acquire(directory).map_err(io::Error::other)?;
 
         let owner = format!("wmall connector queue 1\n{}\n", merchant.address());
-        match fs::read_to_string(directory.join(OWNER)) {
+        match fs::read_to_string(directory.join(OWNER_FILE)) {
             Ok(found) if found == owner => {}
             Ok(_) => {
                 return Err(io::Error::other(
@@ -84,14 +86,14 @@ impl<I: Item> Queue<I> {
                 ));
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                write_durably(directory, OWNER, owner.as_bytes(), 0o600)?;
+                write_durably(directory, OWNER_FILE, owner.as_bytes(), 0o600)?;
                 fs::File::open(directory.join(".."))?.sync_all()?;
             }
             Err(error) => return Err(error),
         }
 
         let mut files = Vec::new();
-        for entry in fs::read_dir(directory.join(PENDING))? {
+        for entry in fs::read_dir(directory.join(PENDING_DIR))? {
             let entry = entry?;
             match entry.file_name().to_string_lossy() {
                 // An interrupted write was never acknowledged.
@@ -114,14 +116,14 @@ impl<I: Item> Queue<I> {
     }
 
     /// Returns the number of rejected items whose files the operator has not deleted.
-    pub(crate) fn rejected(&self) -> io::Result<usize> {
-        Ok(fs::read_dir(self.directory.join(REJECTED))?
+    pub(crate) fn rejected_count(&self) -> io::Result<usize> {
+        Ok(fs::read_dir(self.directory.join(REJECTED_DIR))?
             .take(MAX_QUEUED)
             .count())
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.directory.join(PENDING).join(name)
+        self.directory.join(PENDING_DIR).join(name)
     }
 
     /// Returns a pending item, or `None` if its file is missing or damaged.
@@ -133,24 +135,24 @@ impl<I: Item> Queue<I> {
     }
 
     /// Stores an item durably. An item that is already queued keeps its position.
-    pub(crate) fn push(&mut self, item: &I) -> io::Result<Pushed> {
+    pub(crate) fn push(&mut self, item: &I) -> io::Result<PushOutcome> {
         let name = format!(
             "{}.json",
             &blake3::hash(item.key().as_bytes()).to_hex()[..32]
         );
         let is_listed = match self.load(&name)? {
-            Some(first) if first != *item => return Ok(Pushed::Conflict),
+            Some(first) if first != *item => return Ok(PushOutcome::Conflict),
             _ => self.path(&name).exists() && self.names.contains(&name),
         };
         if !is_listed && self.len() >= MAX_QUEUED {
-            return Ok(Pushed::Full);
+            return Ok(PushOutcome::Full);
         }
 
         // Modification times restore the order after a restart. They are set explicitly, because
         // the file system's own timestamps are too coarse.
         if !is_listed || self.load(&name)?.is_none() {
             write_durably(
-                &self.directory.join(PENDING),
+                &self.directory.join(PENDING_DIR),
                 &name,
                 &serde_json::to_vec(item)?,
                 0o600,
@@ -159,7 +161,7 @@ impl<I: Item> Queue<I> {
         }
 
         self.names.extend((!is_listed).then_some(name));
-        Ok(Pushed::Stored)
+        Ok(PushOutcome::Stored)
     }
 
     /// Returns up to `max` of the oldest items from index `from` on, and rejects damaged files among them.
@@ -189,12 +191,12 @@ impl<I: Item> Queue<I> {
         let name = &self.names[index];
         // Several rejected items can have one reference.
         let content = blake3::hash(&fs::read(self.path(name)).unwrap_or_default()).to_hex();
-        let kept = self
+        let rejected_path = self
             .directory
-            .join(REJECTED)
+            .join(REJECTED_DIR)
             .join(format!("{}-{name}", &content[..16]));
-        tracing::error!(file = %kept.display(), reason, "a sale or a notice was rejected");
-        match fs::rename(self.path(name), kept) {
+        tracing::error!(file = %rejected_path.display(), reason, "a sale or a notice was rejected");
+        match fs::rename(self.path(name), rejected_path) {
             Err(error) if self.path(name).exists() => return Err(error),
             _ => self.names.remove(index),
         };

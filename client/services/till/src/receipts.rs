@@ -8,26 +8,26 @@ use crate::amount::Per;
 use crate::error::{TillError, invalid};
 use crate::findings::Findings;
 use crate::profile::Lines;
-use crate::repeats::Groups;
-use crate::sale::{Refund, Sale, Statement, Status};
+use crate::repeats::SpooledGroups;
+use crate::sale::{ParsedSale, Refund, Sale, Status};
 
 const LINES_HINT: &str = "add --lines sum if each row has the amount of one item, or --lines once if each repeats the receipt's total; a refund needs its own reference, or a column `type`";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub(crate) struct Row {
+pub(crate) struct SaleRow {
     pub(crate) line: u64,
     /// A hash of the columns that are not read.
-    pub(crate) rest: u64,
-    pub(crate) says: Statement,
+    pub(crate) ignored_hash: u64,
+    pub(crate) statement: ParsedSale,
 }
 
 /// The first line number of a sale, its amount, and the sale itself.
-pub(crate) type Placed = (u64, i128, Sale<String>);
+pub(crate) type SaleAtLine = (u64, i128, Sale<String>);
 
 /// Merges the rows of one sale, or of one refund, into a single row. `rows` must not be empty.
-fn join(rows: &[&Row], lines: Option<Lines>) -> Result<Row, TillError> {
+fn join(rows: &[&SaleRow], lines: Option<Lines>) -> Result<SaleRow, TillError> {
     let mut joined = rows[0].clone();
-    let differs = |row: &Row, what| {
+    let differs = |row: &SaleRow, what| {
         invalid(
             row.line,
             format!("line {} has the same reference {what}", rows[0].line),
@@ -36,70 +36,78 @@ fn join(rows: &[&Row], lines: Option<Lines>) -> Result<Row, TillError> {
     };
 
     if lines == Some(Lines::Sum) && rows.len() > 1 {
-        let is_refund = joined.says.is_refund();
+        let is_refund = joined.statement.is_refund();
         let mut counted = rows
             .iter()
-            .map(|row| &row.says)
-            .filter(|says| says.status != Status::Void)
+            .map(|row| &row.statement)
+            .filter(|statement| statement.status != Status::Void)
             .peekable();
         if counted.peek().is_some() {
-            joined.says.status = if is_refund {
+            joined.statement.status = if is_refund {
                 Status::Refund
             } else {
                 Status::Paid
             };
         }
 
-        (joined.says.amount, joined.says.refunded) =
-            counted.fold((0, 0), |(amount, refunded), says| {
-                let returned = if says.status == Status::Refunded {
-                    says.amount
+        (joined.statement.amount, joined.statement.refunded) =
+            counted.fold((0, 0), |(amount, refunded), statement| {
+                let returned = if statement.status == Status::Refunded {
+                    statement.amount
                 } else {
-                    says.refunded
+                    statement.refunded
                 };
-                (amount + says.amount, refunded + returned.abs())
+                (amount + statement.amount, refunded + returned.abs())
             });
 
         if rows
             .iter()
-            .any(|row| row.says.status == Status::PartlyRefunded)
+            .any(|row| row.statement.status == Status::PartlyRefunded)
         {
-            joined.says.status = joined.says.status.max(Status::PartlyRefunded);
+            joined.statement.status = joined.statement.status.max(Status::PartlyRefunded);
         }
     }
 
     for row in &rows[1..] {
-        if let Some(member) = &row.says.member
-            && joined.says.member.get_or_insert_with(|| member.clone()) != member
+        if let Some(member) = &row.statement.member
+            && joined
+                .statement
+                .member
+                .get_or_insert_with(|| member.clone())
+                != member
         {
             return Err(differs(row, "with another member"));
         }
 
         match lines {
             Some(Lines::Sum) => continue,
-            _ if row.says.amount != joined.says.amount => {
+            _ if row.statement.amount != joined.statement.amount => {
                 return Err(differs(row, "with another amount"));
             }
-            None if row.rest != joined.rest => {
+            None if row.ignored_hash != joined.ignored_hash => {
                 return Err(differs(row, "and amount, but differs in another column"));
             }
             _ => {}
         }
 
-        joined.says.status = joined.says.status.max(row.says.status);
-        joined.says.refunded = joined.says.refunded.abs().max(row.says.refunded.abs());
+        joined.statement.status = joined.statement.status.max(row.statement.status);
+        joined.statement.refunded = joined
+            .statement
+            .refunded
+            .abs()
+            .max(row.statement.refunded.abs());
     }
     Ok(joined)
 }
 
 /// Returns the sale and the refunds in the rows of one reference, which are in file order.
 pub(crate) fn sales(
-    rows: &[&Row],
+    rows: &[&SaleRow],
     lines: Option<Lines>,
     per: Per,
-) -> Result<Vec<Placed>, TillError> {
-    let (mut refunds, items): (Vec<&Row>, Vec<&Row>) =
-        rows.iter().partition(|row| row.says.is_refund());
+) -> Result<Vec<SaleAtLine>, TillError> {
+    let (mut refunds, items): (Vec<&SaleRow>, Vec<&SaleRow>) =
+        rows.iter().partition(|row| row.statement.is_refund());
     let mut joined = Vec::from_iter(
         (!items.is_empty())
             .then(|| join(&items, lines))
@@ -107,15 +115,14 @@ pub(crate) fn sales(
     );
     if joined
         .first()
-        .is_some_and(|sale| sale.says.member.is_none())
+        .is_some_and(|sale| sale.statement.member.is_none())
     {
         return Ok(Vec::new());
     }
 
-    if joined
-        .first()
-        .is_some_and(|sale| sale.says.status >= Status::Refunded || sale.says.refunded != 0)
-    {
+    if joined.first().is_some_and(|sale| {
+        sale.statement.status >= Status::Refunded || sale.statement.refunded != 0
+    }) {
         // The sale's own row already accounts for its refunds.
         refunds.clear();
     }
@@ -123,25 +130,31 @@ pub(crate) fn sales(
     let mut seen = BTreeSet::new();
     // The rows of a refund with its own reference form one receipt, and are merged. Rows that use
     // the sale's reference are separate refunds.
-    let is_receipt = |row: &&Row| {
-        row.says
+    let is_receipt = |row: &&SaleRow| {
+        row.statement
             .sale
             .as_ref()
-            .map_or(items.is_empty(), |sale| *sale != row.says.reference)
+            .map_or(items.is_empty(), |sale| *sale != row.statement.reference)
     };
     if !refunds.is_empty() && (lines == Some(Lines::Sum) || refunds.iter().all(is_receipt)) {
-        refunds.sort_by_key(|row| &row.says.sale);
-        for of_sale in refunds.chunk_by(|one, other| one.says.sale == other.says.sale) {
+        refunds.sort_by_key(|row| &row.statement.sale);
+        for of_sale in refunds.chunk_by(|one, other| one.statement.sale == other.statement.sale) {
             joined.push(join(of_sale, lines)?);
         }
     } else {
-        refunds.retain(|row| seen.insert((&row.says, lines.is_none().then_some(row.rest))));
+        refunds.retain(|row| {
+            seen.insert((&row.statement, lines.is_none().then_some(row.ignored_hash)))
+        });
         joined.extend(refunds.into_iter().cloned());
     }
 
     // Number the refunds of equal points, so that they can be told apart.
     let mut counts = BTreeMap::<i64, u32>::new();
-    let place = |Row { line, says, .. }| {
+    let place = |SaleRow {
+                     line,
+                     statement: says,
+                     ..
+                 }| {
         let amount = says.amount;
         let mut sale = says
             .into_sale(per)
@@ -159,27 +172,31 @@ pub(crate) fn sales(
 
 /// Finds the refunds that a file may state twice: by a sale's status, and in a row that names no
 /// sale. Each value is `(is_refund, line)`.
-pub(crate) struct Overlaps(Groups<(bool, u64)>);
+pub(crate) struct RefundOverlaps(SpooledGroups<(bool, u64)>);
 
-impl Overlaps {
+impl RefundOverlaps {
     pub(crate) fn new() -> std::io::Result<Self> {
-        Groups::new().map(Self)
+        SpooledGroups::new().map(Self)
     }
 
     /// Adds a candidate. Call this with the first result of [`sales`] for each reference.
-    pub(crate) fn push(&mut self, (line, amount, sale): &Placed) -> std::io::Result<()> {
+    pub(crate) fn push(&mut self, (line, amount, sale): &SaleAtLine) -> std::io::Result<()> {
         let Some(member) = &sale.member else {
             return Ok(());
         };
 
-        let whole = || format!("{member}\n{}", amount.abs());
+        let member_and_amount = || format!("{member}\n{}", amount.abs());
         match sale.refund {
             // A sale is voided as a whole, but can be refunded in parts.
-            Some(Refund::Leaves(_)) if sale.points == 0 => self.0.push(&whole(), (false, *line)),
+            Some(Refund::Leaves(_)) if sale.points == 0 => {
+                self.0.push(&member_and_amount(), (false, *line))
+            }
             Some(Refund::Leaves(_)) => self.0.push(member, (false, *line)),
-            None | Some(Refund::Of { sale: None, .. }) if sale.points < 0 => [member, &whole()]
-                .iter()
-                .try_for_each(|key| self.0.push(key, (true, *line))),
+            None | Some(Refund::Of { sale: None, .. }) if sale.points < 0 => {
+                [member, &member_and_amount()]
+                    .iter()
+                    .try_for_each(|key| self.0.push(key, (true, *line)))
+            }
             _ => Ok(()),
         }
     }
@@ -198,7 +215,7 @@ impl Overlaps {
                 );
                 findings
                     .bad_rows
-                    .keep::<()>(Err(invalid(*line, why, hint)))?;
+                    .ok_or_record::<()>(Err(invalid(*line, why, hint)))?;
             }
             Ok(())
         })

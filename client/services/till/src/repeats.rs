@@ -9,9 +9,9 @@ use bincode::{Decode, Encode};
 use crate::error::TillError;
 
 /// Number of files over which the keys are spread. Only one is in memory at a time.
-const PARTS: usize = 64;
+const PARTITIONS: usize = 64;
 
-pub(crate) fn temporary() -> io::Result<File> {
+pub(crate) fn temporary_file() -> io::Result<File> {
     tempfile::tempfile()
         .map_err(|error| io::Error::other(format!("cannot create a file in TMPDIR: {error}")))
 }
@@ -21,7 +21,7 @@ pub(crate) struct Spool<T>(BufWriter<File>, PhantomData<T>);
 
 impl<T: Encode + Decode<()>> Spool<T> {
     pub(crate) fn new() -> io::Result<Self> {
-        Ok(Self(BufWriter::new(temporary()?), PhantomData))
+        Ok(Self(BufWriter::new(temporary_file()?), PhantomData))
     }
 
     pub(crate) fn push(&mut self, item: &T) -> io::Result<()> {
@@ -46,11 +46,11 @@ impl<T: Encode + Decode<()>> Spool<T> {
 }
 
 /// Values grouped by key, and partitioned over temporary files.
-pub(crate) struct Groups<V>(Vec<Spool<(u128, V)>>);
+pub(crate) struct SpooledGroups<V>(Vec<Spool<(u128, V)>>);
 
-impl<V: Encode + Decode<()> + Ord> Groups<V> {
+impl<V: Encode + Decode<()> + Ord> SpooledGroups<V> {
     pub(crate) fn new() -> io::Result<Self> {
-        (0..PARTS)
+        (0..PARTITIONS)
             .map(|_| Spool::new())
             .collect::<Result<_, _>>()
             .map(Self)
@@ -58,12 +58,12 @@ impl<V: Encode + Decode<()> + Ord> Groups<V> {
 
     pub(crate) fn push(&mut self, key: &str, value: V) -> io::Result<()> {
         let hash = hash(key.as_bytes());
-        self.0[hash as usize % PARTS].push(&(hash, value))
+        self.0[hash as usize % PARTITIONS].push(&(hash, value))
     }
 
     /// Adds a value under a number up to `last`. [`Self::for_each`] visits such numbers in ascending order.
     pub(crate) fn push_numbered(&mut self, number: u64, last: u64, value: V) -> io::Result<()> {
-        self.0[(number * PARTS as u64 / (last + 1)) as usize].push(&(number.into(), value))
+        self.0[(number * PARTITIONS as u64 / (last + 1)) as usize].push(&(number.into(), value))
     }
 
     /// Calls `visit` with the values of each key, in ascending order.

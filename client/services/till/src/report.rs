@@ -143,18 +143,18 @@ pub struct SalesReport {
     pub rows: Vec<SalesRow>,
 }
 
-fn add<const N: usize>(sums: [&mut u64; N], amounts: [u64; N]) {
+fn add_each<const N: usize>(sums: [&mut u64; N], amounts: [u64; N]) {
     sums.into_iter()
         .zip(amounts)
         .for_each(|(sum, amount)| *sum = sum.saturating_add(amount));
 }
 
 /// A report's rows, keyed by day, SKU and label. Only a row without a SKU has a label.
-type Rows = BTreeMap<(String, String, &'static str), SalesRow>;
+type ReportRows = BTreeMap<(String, String, &'static str), SalesRow>;
 
 /// Splits an order into report rows, as
 /// `(SKU, label, product name, [quantity, returned, sales, refunds])`.
-fn parts<'a>(
+fn split_order<'a>(
     sale: &'a OrderDetails,
     names: &'a BTreeMap<u32, String>,
 ) -> Vec<(&'a str, &'static str, Option<&'a String>, [u64; 4])> {
@@ -176,7 +176,7 @@ fn parts<'a>(
     );
 
     let is_all_returned = sale.lines.iter().all(|line| line.kept() == 0);
-    let of_delivery = take(if is_all_returned {
+    let delivery_refund = take(if is_all_returned {
         charges.delivery_fee
     } else {
         0
@@ -186,7 +186,7 @@ fn parts<'a>(
         .order
         .entered_ms(wmall_chain_runtime::mall::OrderState::Disputed)
         .is_some();
-    let others = if was_disputed {
+    let other_refunds_label = if was_disputed {
         "Refunds by arbiters"
     } else {
         "Other refunds"
@@ -210,9 +210,9 @@ fn parts<'a>(
             "",
             "Delivery fees",
             None,
-            [0, 0, charges.delivery_fee, of_delivery],
+            [0, 0, charges.delivery_fee, delivery_refund],
         ),
-        ("", others, None, [0, 0, 0, rest]),
+        ("", other_refunds_label, None, [0, 0, 0, rest]),
     ];
 
     lines
@@ -245,7 +245,7 @@ impl SalesReport {
         );
 
         let mut report = Self::default();
-        let mut rows = Rows::new();
+        let mut rows = ReportRows::new();
         let mut fits = true;
         let range_ms = days.start().start_ms()..days.end().start_ms() + DAY_MS;
         let visit = |closed_ms, sale: OrderDetails| {
@@ -268,12 +268,12 @@ impl SalesReport {
                 proceeds: paid,
                 ..
             } = &mut report;
-            add(
+            add_each(
                 [orders, sales, refunds, fees, commissions, paid],
                 [1, order.total, order.refunded, fee, commission, proceeds],
             );
 
-            for (sku, label, name, amounts) in parts(&sale, &names) {
+            for (sku, label, name, amounts) in split_order(&sale, &names) {
                 let (sku, label) = if by == Grouping::Day {
                     ("", "")
                 } else {
@@ -281,7 +281,7 @@ impl SalesReport {
                 };
                 let row = rows.entry((day.clone(), sku.into(), label)).or_default();
                 row.name = name.map_or(label, String::as_str).into();
-                add(
+                add_each(
                     [
                         &mut row.quantity,
                         &mut row.returned,

@@ -7,7 +7,7 @@ use csv::{ByteRecord, Reader, ReaderBuilder};
 
 use crate::error::{TillError, invalid, quoted};
 use crate::text::{self, FileOptions};
-use crate::workbook::FLAW;
+use crate::workbook::BAD_CELL_MARKER;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The header must be among this many rows, and within `HEAD_BYTES`.
@@ -16,7 +16,7 @@ const HEAD_BYTES: u64 = 64 << 10;
 const MAX_ROW_BYTES: u64 = 1 << 20;
 /// A sentinel row that is appended to the input. If a quote is never closed, the sentinel becomes
 /// part of the quoted field.
-const END: &[u8] = b"\n\x01end\x01\n";
+const END_SENTINEL: &[u8] = b"\n\x01end\x01\n";
 const ROLES: [&str; 7] = [
     "reference",
     "member",
@@ -28,13 +28,13 @@ const ROLES: [&str; 7] = [
 ];
 /// The placeholder name of a column that is not read. It matches no header, because spaces in
 /// headers become underscores.
-pub(crate) const UNUSED: &str = " ";
+pub(crate) const UNUSED_COLUMN: &str = " ";
 const ENCODING_HINT: &str =
     "save the file as UTF-8 or xlsx, or state its encoding with --encoding, such as gbk or utf-8";
 const QUOTE_HINT: &str = "close the quote, and double any quote inside a field";
 
 /// The columns that an importer reads.
-pub(crate) struct Layout<const N: usize> {
+pub(crate) struct ColumnLayout<const N: usize> {
     /// The header name of each column. `|` separates alternatives.
     pub(crate) names: [String; N],
     /// Number of leading `names` that the header must contain.
@@ -42,19 +42,24 @@ pub(crate) struct Layout<const N: usize> {
     /// The columns that every row must be long enough to include.
     pub(crate) essential: &'static [usize],
     /// A column of free text, whose lines may look like rows.
-    pub(crate) prose: Option<usize>,
+    pub(crate) free_text: Option<usize>,
     /// What to try if the header is not found.
     pub(crate) hint: &'static str,
 }
 
 /// Parses a list such as `reference=invoice,amount=total`. Roles that it omits keep their own names.
-pub(crate) fn renamed<const N: usize>(roles: [&str; N], text: &str) -> Result<[String; N], String> {
+pub(crate) fn parse_column_names<const N: usize>(
+    roles: [&str; N],
+    text: &str,
+) -> Result<[String; N], String> {
     let mut names = roles.map(String::from);
     for pair in text.split(',') {
         let found = pair.split_once('=').and_then(|(role, name)| {
             Some((
-                roles.iter().position(|known| *known == folded(role))?,
-                folded(name),
+                roles
+                    .iter()
+                    .position(|known| *known == normalise_name(role))?,
+                normalise_name(name),
             ))
             .filter(|(_, name)| !name.is_empty())
         });
@@ -78,7 +83,7 @@ impl FromStr for Columns {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let names = renamed(ROLES, text)?;
+        let names = parse_column_names(ROLES, text)?;
         let [first, second, third, ..] = &names;
         if first == second || first == third || second == third {
             return Err("each role needs its own column".into());
@@ -86,7 +91,7 @@ impl FromStr for Columns {
 
         let given = Vec::from_iter(
             text.split(',')
-                .filter_map(|pair| Some(folded(pair.split_once('=')?.0))),
+                .filter_map(|pair| Some(normalise_name(pair.split_once('=')?.0))),
         );
         Ok(Self(std::array::from_fn(|role| {
             given
@@ -115,7 +120,7 @@ pub(crate) fn is_total(text: &str) -> bool {
 }
 
 /// Returns the index of the column named `names`, or else by one of its `|`-separated alternatives.
-fn position(header: &[String], names: &str) -> Option<usize> {
+fn find_column(header: &[String], names: &str) -> Option<usize> {
     [names]
         .into_iter()
         .chain(names.split('|'))
@@ -123,15 +128,15 @@ fn position(header: &[String], names: &str) -> Option<usize> {
 }
 
 /// Normalises a header name to lowercase words joined by underscores.
-pub(crate) fn folded(name: &str) -> String {
-    let name = name.split(FLAW).next().unwrap_or_default();
+pub(crate) fn normalise_name(name: &str) -> String {
+    let name = name.split(BAD_CELL_MARKER).next().unwrap_or_default();
     let words = name
         .split(|c: char| c.is_whitespace() || c == '_' || c == '-')
         .filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("_").to_lowercase()
 }
 
-fn reader<R: Read>(separator: u8, input: R) -> Reader<R> {
+fn csv_reader<R: Read>(separator: u8, input: R) -> Reader<R> {
     ReaderBuilder::new()
         .has_headers(false)
         .flexible(true)
@@ -141,7 +146,7 @@ fn reader<R: Read>(separator: u8, input: R) -> Reader<R> {
 
 /// Returns a record's fields, without the empty ones at its end.
 fn fields(record: &ByteRecord) -> Vec<String> {
-    let mut fields: Vec<String> = record.iter().map(text::field).collect();
+    let mut fields: Vec<String> = record.iter().map(text::decode_field).collect();
     while fields.pop_if(|last| last.is_empty()).is_some() {}
     fields
 }
@@ -150,7 +155,7 @@ fn fields(record: &ByteRecord) -> Vec<String> {
 #[doc(hidden)]
 pub fn cells(line: &str) -> Vec<String> {
     let separator = line.bytes().find(|byte| SEPARATORS.contains(byte));
-    let mut records = reader(separator.unwrap_or(b','), line.as_bytes()).into_byte_records();
+    let mut records = csv_reader(separator.unwrap_or(b','), line.as_bytes()).into_byte_records();
 
     records
         .find_map(Result::ok)
@@ -162,10 +167,10 @@ pub fn cells(line: &str) -> Vec<String> {
 /// Returns the separator, the number of rows above the header, and the header.
 fn find_header<const N: usize>(
     head: &[u8],
-    layout: &Layout<N>,
+    layout: &ColumnLayout<N>,
 ) -> Result<(u8, usize, Vec<String>), TillError> {
     let candidates = SEPARATORS.into_iter().flat_map(|separator| {
-        let rows = reader(separator, head)
+        let rows = csv_reader(separator, head)
             .into_byte_records()
             .map_while(Result::ok)
             .take(HEAD_ROWS)
@@ -174,7 +179,7 @@ fn find_header<const N: usize>(
             (
                 separator,
                 above,
-                Vec::from_iter(fields(&record).iter().map(|name| folded(name))),
+                Vec::from_iter(fields(&record).iter().map(|name| normalise_name(name))),
             )
         })
     });
@@ -185,7 +190,7 @@ fn find_header<const N: usize>(
                 .names
                 .iter()
                 .take(count)
-                .filter(|name| position(header, name).is_none()),
+                .filter(|name| find_column(header, name).is_none()),
         )
     };
     let missing = |header: &[String]| absent(header, layout.required);
@@ -217,14 +222,14 @@ fn find_header<const N: usize>(
 }
 
 /// Reads the rows below the header.
-pub(crate) struct Rows<const N: usize> {
+pub(crate) struct RowReader<const N: usize> {
     reader: Reader<Take<Box<dyn Read>>>,
     record: ByteRecord,
     header: Vec<String>,
     /// For each column of the layout, its index in the header, if present.
-    at: [Option<usize>; N],
+    positions: [Option<usize>; N],
     /// The index of the column of free text.
-    prose: Option<usize>,
+    free_text: Option<usize>,
     /// The fewest fields that a row may have.
     min_width: usize,
     /// The line on which the last record started.
@@ -236,46 +241,49 @@ pub(crate) struct Rows<const N: usize> {
     pub(crate) encoding: Option<&'static str>,
     /// Why the detected encoding is uncertain. This becomes an error only when a column that is
     /// read contains non-ASCII text.
-    doubt: Option<String>,
+    encoding_doubt: Option<String>,
     /// Whether an error has made the remaining rows unreadable.
     has_ended: bool,
 }
 
-impl<const N: usize> Rows<N> {
+impl<const N: usize> RowReader<N> {
     pub(crate) fn open(
         input: impl Read,
-        layout: &Layout<N>,
+        layout: &ColumnLayout<N>,
         options: &FileOptions,
     ) -> Result<Self, TillError> {
-        let (mut input, detected) = text::decoded(input, options)?;
+        let (mut input, detected) = text::decode_file(input, options)?;
         let mut head = Vec::new();
         input.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
         let (separator, above, header) = find_header(&head, layout)?;
 
-        let whole: Box<dyn Read> = Box::new(Cursor::new(head).chain(input).chain(END));
-        let at = layout.names.each_ref().map(|name| position(&header, name));
+        let whole: Box<dyn Read> = Box::new(Cursor::new(head).chain(input).chain(END_SENTINEL));
+        let positions = layout
+            .names
+            .each_ref()
+            .map(|name| find_column(&header, name));
         // A non-ASCII column name that matches confirms the encoding, because a wrong encoding
         // would have garbled it.
-        let is_confirmed = at.iter().flatten().any(|at| !header[*at].is_ascii());
+        let is_confirmed = positions.iter().flatten().any(|at| !header[*at].is_ascii());
         let min_width = layout
             .essential
             .iter()
-            .filter_map(|column| at[*column])
+            .filter_map(|column| positions[*column])
             .max()
             .map_or(0, |last| last + 1);
 
         let mut rows = Self {
-            reader: reader(separator, whole.take(0)),
+            reader: csv_reader(separator, whole.take(0)),
             record: ByteRecord::new(),
             header,
-            at,
-            prose: layout.prose.and_then(|column| at[column]),
+            positions,
+            free_text: layout.free_text.and_then(|column| positions[column]),
             min_width,
             line: 0,
             widths: (0, None),
             separator,
             encoding: detected.as_ref().map(|found| found.encoding.name()),
-            doubt: detected
+            encoding_doubt: detected
                 .filter(|found| found.is_mixed || !is_confirmed)
                 .and_then(|found| found.doubt),
             has_ended: false,
@@ -286,7 +294,7 @@ impl<const N: usize> Rows<N> {
         }
         rows.widths.0 = rows.record.len();
 
-        if let Some(name) = at
+        if let Some(name) = positions
             .iter()
             .flatten()
             .map(|at| &rows.header[*at])
@@ -311,15 +319,15 @@ impl<const N: usize> Rows<N> {
 
         let bytes = self.record.as_slice();
         let is_cut_off = self.reader.get_ref().limit() == 0;
-        let inner = bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
-        let is_open = bytes.ends_with(END);
+        let inner_newlines = bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
+        let is_quote_open = bytes.ends_with(END_SENTINEL);
         self.line = self
             .reader
             .position()
             .line()
-            .saturating_sub(inner + u64::from(!is_open && !is_cut_off));
+            .saturating_sub(inner_newlines + u64::from(!is_quote_open && !is_cut_off));
 
-        if is_open || is_cut_off {
+        if is_quote_open || is_cut_off {
             self.has_ended = true;
             return Err(invalid(
                 self.line,
@@ -328,17 +336,17 @@ impl<const N: usize> Rows<N> {
             ));
         }
 
-        Ok(!self.record.is_empty() && bytes != END.trim_ascii())
+        Ok(!self.record.is_empty() && bytes != END_SENTINEL.trim_ascii())
     }
 
     /// Returns a hash of the last row's ignored columns, and whether one of them labels it as a row of totals.
-    pub(crate) fn rest(&self) -> (u64, bool) {
+    pub(crate) fn summarise_ignored(&self) -> (u64, bool) {
         let ignored = self
             .record
             .iter()
             .enumerate()
-            .filter(|(at, _)| !self.at.contains(&Some(*at)));
-        let ignored = Vec::from_iter(ignored.map(|(_, bytes)| text::field(bytes)));
+            .filter(|(at, _)| !self.positions.contains(&Some(*at)));
+        let ignored = Vec::from_iter(ignored.map(|(_, bytes)| text::decode_field(bytes)));
         (
             crate::repeats::hash(ignored.join("\t").trim_end().as_bytes()) as u64,
             ignored.iter().any(|text| is_total(text)),
@@ -346,14 +354,15 @@ impl<const N: usize> Rows<N> {
     }
 
     /// Whether the header has this column of the layout.
-    pub(crate) fn has(&self, column: usize) -> bool {
-        self.at[column].is_some()
+    pub(crate) fn has_column(&self, column: usize) -> bool {
+        self.positions[column].is_some()
     }
 
     /// Returns the header's names that the layout does not have.
-    pub(crate) fn ignored(&self) -> Vec<String> {
-        let is_ignored =
-            |(at, name): &(usize, &String)| !name.is_empty() && !self.at.contains(&Some(*at));
+    pub(crate) fn ignored_columns(&self) -> Vec<String> {
+        let is_ignored = |(at, name): &(usize, &String)| {
+            !name.is_empty() && !self.positions.contains(&Some(*at))
+        };
         self.header
             .iter()
             .enumerate()
@@ -372,24 +381,27 @@ impl<const N: usize> Rows<N> {
                 && fields
                     .first()
                     .is_some_and(|first| first.starts_with('#') || first.starts_with("```"));
-            let is_header = self.at.iter().flatten().all(|at| {
+            let is_header = self.positions.iter().flatten().all(|at| {
                 fields
                     .get(*at)
-                    .is_some_and(|name| folded(name) == self.header[*at])
+                    .is_some_and(|name| normalise_name(name) == self.header[*at])
             });
             if fields.is_empty() || is_comment || is_header {
                 continue;
             }
 
-            let values = self.at.map(|at| {
+            let values = self.positions.map(|at| {
                 at.and_then(|at| fields.get(at))
                     .cloned()
                     .unwrap_or_default()
             });
             // A workbook needs none of the encoding and quoting checks below.
             if self.encoding.is_none() {
-                let mut flaws = self.at.iter().flatten().filter_map(|at| {
-                    Some((&self.header[*at], fields.get(*at)?.rsplit_once(FLAW)?.1))
+                let mut flaws = self.positions.iter().flatten().filter_map(|at| {
+                    Some((
+                        &self.header[*at],
+                        fields.get(*at)?.rsplit_once(BAD_CELL_MARKER)?.1,
+                    ))
                 });
                 if let Some((column, flaw)) = flaws
                     .next()
@@ -406,7 +418,7 @@ impl<const N: usize> Rows<N> {
             }
 
             if let Some(doubt) = self
-                .doubt
+                .encoding_doubt
                 .take_if(|_| values.iter().any(|value| !value.is_ascii()))
             {
                 self.has_ended = true;
@@ -432,7 +444,7 @@ impl<const N: usize> Rows<N> {
             let mut checked = fields
                 .iter()
                 .enumerate()
-                .filter(|(at, _)| Some(*at) != self.prose);
+                .filter(|(at, _)| Some(*at) != self.free_text);
             if checked.any(|(_, field)| field.lines().skip(1).any(is_row)) {
                 return Err(invalid(
                     line,

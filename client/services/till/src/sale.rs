@@ -9,11 +9,11 @@ use crate::amount::Per;
 use crate::error::quoted;
 
 /// What exports contain in place of a missing value.
-const MISSING: [&str; 7] = ["", "-", "na", "n/a", "nan", "null", "none"];
+const MISSING_VALUES: [&str; 7] = ["", "-", "na", "n/a", "nan", "null", "none"];
 
 /// Strips spreadsheet formatting from an id, and rejects an id that a spreadsheet has rounded.
 /// `what` names the field in errors.
-pub(crate) fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
+pub(crate) fn parse_id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let text = normalise_id(text);
 
@@ -44,17 +44,17 @@ pub(crate) fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
 ///
 /// Returns the reason if the text cannot be a member number.
 pub fn member_number(text: &str) -> Result<Option<&str>, String> {
-    id("member", text).map(|id| {
+    parse_id("member", text).map(|id| {
         Some(id).filter(|id| {
-            !MISSING
+            !MISSING_VALUES
                 .iter()
                 .any(|missing| id.eq_ignore_ascii_case(missing))
         })
     })
 }
 
-pub(crate) fn reference(text: &str) -> Result<&str, String> {
-    Some(id("reference", text)?)
+pub(crate) fn parse_reference(text: &str) -> Result<&str, String> {
+    Some(parse_id("reference", text)?)
         .filter(|id| !id.is_empty())
         .ok_or_else(|| "the reference is empty".into())
 }
@@ -97,7 +97,7 @@ pub(crate) struct Sale<M> {
 impl<M> Sale<M> {
     /// Returns the reference of the underlying sale: the sale that a refund names, or else
     /// `reference`.
-    pub(crate) fn subject(&self) -> &str {
+    pub(crate) fn sale_reference(&self) -> &str {
         if let Some(Refund::Of {
             sale: Some(sale), ..
         }) = &self.refund
@@ -115,7 +115,7 @@ impl<M> Sale<M> {
 
 /// A parsed row or webhook, before its amounts are converted to points. Amounts have nine decimals.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub(crate) struct Statement {
+pub(crate) struct ParsedSale {
     pub(crate) reference: String,
     pub(crate) member: Option<String>,
     pub(crate) status: Status,
@@ -126,8 +126,8 @@ pub(crate) struct Statement {
     pub(crate) sale: Option<String>,
 }
 
-impl Statement {
-    fn names_another(&self) -> bool {
+impl ParsedSale {
+    fn names_another_sale(&self) -> bool {
         self.sale
             .as_ref()
             .is_some_and(|sale| *sale != self.reference)
@@ -137,7 +137,9 @@ impl Statement {
         match self.status {
             Status::Refund => true,
             Status::Paid => self.amount < 0 && self.sale.is_some(),
-            Status::PartlyRefunded | Status::Refunded => self.amount < 0 || self.names_another(),
+            Status::PartlyRefunded | Status::Refunded => {
+                self.amount < 0 || self.names_another_sale()
+            }
             Status::Unpaid | Status::Void => false,
         }
     }
@@ -165,7 +167,7 @@ impl Statement {
                     "the sale is partly refunded, but no field has the refunded amount".into(),
                 );
             }
-            _ if self.names_another() && self.amount > 0 => {
+            _ if self.names_another_sale() && self.amount > 0 => {
                 return Err(
                     "it names an earlier sale as a refund does, but its amount is positive".into(),
                 );

@@ -38,13 +38,13 @@ impl Moment {
             )
         };
 
-        let ahead_ms = at_ms("1970-01-01", offset.get(1..).unwrap_or_default())?;
+        let offset_ms = at_ms("1970-01-01", offset.get(1..).unwrap_or_default())?;
         let start_ms = u64::try_from(
             at_ms(day, clock)?
                 + if offset.starts_with('-') {
-                    ahead_ms
+                    offset_ms
                 } else {
-                    -ahead_ms
+                    -offset_ms
                 },
         )
         .ok()?;
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chinese_discount_names_the_share_that_is_paid() {
+    fn chinese_discount_states_the_share_paid() {
         assert_eq!(
             ["15％", "8.5折", "85折"].map(|text| parse_discount(text).ok()),
             [Some(1500), Some(1500), None].map(|bps| bps.map(Discount::Share))
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_day_lasts_until_its_end_in_its_own_zone() {
+    fn moment_respects_its_utc_offset() {
         let hours = |text: &str| {
             Moment::parse(text).map(|at| [at.start_ms, at.end_ms].map(|ms| ms / 3_600_000))
         };

@@ -3,7 +3,7 @@ mod sources;
 use wmall_chain_runtime::points::MemberId;
 use wmall_ledger::AccountId;
 
-use crate::queue::{Pushed, Queue, Queued};
+use crate::queue::{PushOutcome, Queue, QueuedSale};
 use crate::*;
 
 const CLEAN: &str =
@@ -93,7 +93,7 @@ fn ordinary_variations_give_the_same_totals() {
 }
 
 #[test]
-fn a_bad_row_is_reported_with_its_line() {
+fn bad_row_is_reported_with_its_line() {
     let endless = format!("R5,1,\"{}", "x\n".repeat(1 << 20));
     let cases = [
         ("R5,1,12,50", "has 4 fields"),
@@ -147,7 +147,7 @@ fn a_bad_row_is_reported_with_its_line() {
 }
 
 #[test]
-fn a_mark_that_could_separate_thousands_needs_evidence() {
+fn ambiguous_decimal_mark_needs_evidence() {
     let awarded = |rows: &str, mark| {
         read(format!("reference;member;amount\n{rows}").as_bytes(), mark)
             .map(|totals| totals.points_awarded)
@@ -181,11 +181,11 @@ fn a_mark_that_could_separate_thousands_needs_evidence() {
 }
 
 #[test]
-fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
+fn queue_survives_restart_and_rejects_damaged_files() {
     let directory = tempfile::tempdir().unwrap();
     let merchant = AccountId([1; 32]);
-    let open = |merchant| Queue::<Queued>::open(directory.path(), &merchant);
-    let sale = |reference: &str, points| Queued {
+    let open = |merchant| Queue::<QueuedSale>::open(directory.path(), &merchant);
+    let sale = |reference: &str, points| QueuedSale {
         reference: reference.into(),
         member: Some(MemberId([2; 16])),
         points,
@@ -199,10 +199,10 @@ fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
         (pushed, queue.len()),
         (
             [
-                Pushed::Stored,
-                Pushed::Stored,
-                Pushed::Stored,
-                Pushed::Conflict
+                PushOutcome::Stored,
+                PushOutcome::Stored,
+                PushOutcome::Stored,
+                PushOutcome::Conflict
             ],
             2
         )
@@ -222,14 +222,14 @@ fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
 
     let mut queue = open(merchant).unwrap();
     assert_eq!(
-        (queue.read(0, 9).unwrap(), queue.rejected().unwrap()),
+        (queue.read(0, 9).unwrap(), queue.rejected_count().unwrap()),
         (vec![sale("b", -2)], 1)
     );
 
     queue.reject(0, "used").unwrap();
     queue.push(&sale("b", 3)).unwrap();
     queue.reject(0, "used").unwrap();
-    assert_eq!(queue.rejected().unwrap(), 3);
+    assert_eq!(queue.rejected_count().unwrap(), 3);
 
     // A sale that cannot be written is not acknowledged.
     std::fs::remove_dir_all(directory.path().join("pending")).unwrap();

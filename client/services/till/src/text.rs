@@ -6,14 +6,14 @@ use encoding_rs::{UTF_8, WINDOWS_1252};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
 use crate::amount::DecimalMark;
-use crate::encoding::{Detected, Encoding, detect};
+use crate::encoding::{DetectedEncoding, Encoding, detect};
 use crate::error::{TillError, invalid};
 use crate::workbook;
 
 const MAX_BYTES: u64 = 8 << 30;
 /// Number of leading bytes that are inspected first. A longer text file must have a line break
 /// within them.
-const START: u64 = 4 << 20;
+const PROBE_BYTES: u64 = 4 << 20;
 
 /// Format options for a file whose decimal mark, encoding or sheet cannot be detected.
 #[derive(Debug, Clone, Default)]
@@ -28,13 +28,13 @@ pub struct FileOptions {
 }
 
 /// Returns a file as CSV in UTF-8, with its encoding (`None` for a workbook). Detected Windows-1252
-/// is decoded later, by [`field`], because a concatenated file can mix it with UTF-8.
-pub(crate) fn decoded(
+/// is decoded later, by [`decode_field`], because a concatenated file can mix it with UTF-8.
+pub(crate) fn decode_file(
     mut input: impl Read,
     options: &FileOptions,
-) -> Result<(Box<dyn Read>, Option<Detected>), TillError> {
+) -> Result<(Box<dyn Read>, Option<DetectedEncoding>), TillError> {
     let mut start = Vec::new();
-    input.by_ref().take(START).read_to_end(&mut start)?;
+    input.by_ref().take(PROBE_BYTES).read_to_end(&mut start)?;
 
     let is_workbook = start.starts_with(b"PK\x03\x04");
     if start.starts_with(b"\xd0\xcf\x11\xe0") || start.starts_with(b"\x1f\x8b") {
@@ -44,7 +44,7 @@ pub(crate) fn decoded(
             "save it as xlsx or CSV",
         ));
     }
-    if start.len() as u64 == START
+    if start.len() as u64 == PROBE_BYTES
         && !is_workbook
         && !start.iter().any(|byte| b"\r\n".contains(byte))
     {
@@ -55,7 +55,7 @@ pub(crate) fn decoded(
         ));
     }
 
-    let mut file = crate::repeats::temporary()?;
+    let mut file = crate::repeats::temporary_file()?;
     if io::copy(&mut start.chain(input).take(MAX_BYTES), &mut file)? == MAX_BYTES {
         return Err(invalid(1, "the file has more than 8 GiB", "split it"));
     }
@@ -69,7 +69,7 @@ pub(crate) fn decoded(
             file = workbook::to_csv(file, options.sheet.as_deref())?;
             None
         }
-        Some(Encoding(encoding)) => Some(Detected {
+        Some(Encoding(encoding)) => Some(DetectedEncoding {
             encoding,
             doubt: None,
             is_mixed: false,
@@ -86,7 +86,7 @@ pub(crate) fn decoded(
         .strip_bom(true)
         .build(file);
     Ok((
-        Box::new(LineFeeds {
+        Box::new(NewlineNormaliser {
             source,
             is_after_return: false,
         }),
@@ -95,7 +95,7 @@ pub(crate) fn decoded(
 }
 
 /// Decodes a field as UTF-8, or else as Windows-1252, and trims it.
-pub(crate) fn field(bytes: &[u8]) -> String {
+pub(crate) fn decode_field(bytes: &[u8]) -> String {
     let text = std::str::from_utf8(bytes).map_or_else(
         |_| WINDOWS_1252.decode_without_bom_handling(bytes).0,
         Into::into,
@@ -105,16 +105,16 @@ pub(crate) fn field(bytes: &[u8]) -> String {
     text.strip_prefix('"')
         .and_then(|rest| rest.strip_suffix('"'))
         .unwrap_or(text)
-        .replace(workbook::BREAK, "\n")
+        .replace(workbook::CELL_LINE_BREAK, "\n")
 }
 
 /// Replaces CRLF and CR with LF.
-struct LineFeeds<R> {
+struct NewlineNormaliser<R> {
     source: R,
     is_after_return: bool,
 }
 
-impl<R: Read> Read for LineFeeds<R> {
+impl<R: Read> Read for NewlineNormaliser<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let read = self.source.read(buffer)?;

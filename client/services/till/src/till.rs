@@ -18,7 +18,7 @@ pub(crate) const DAILY_LIMIT: u16 = 804;
 const UNKNOWN_SALE: u16 = 903;
 pub(crate) const ABOVE_SALE: u16 = 904;
 /// The result codes that a single entry can cause. All other codes concern the key or the merchant.
-const OF_ONE_ENTRY: [u16; 6] = [
+const PER_ENTRY_CODES: [u16; 6] = [
     ENTRY_CONFLICT,
     UNKNOWN_SALE,
     ABOVE_SALE,
@@ -29,7 +29,7 @@ const OF_ONE_ENTRY: [u16; 6] = [
 /// Attempts per batch while the chain is unreachable or slow.
 const ATTEMPTS: u32 = 3;
 pub(crate) const CONCURRENT_READS: usize = 4;
-pub(crate) const SKIPPED: &str = "the refund is skipped, because its sale was recorded with a refunded total; if that total lacks it, import the sale again with the new total";
+pub(crate) const REFUND_SKIPPED: &str = "the refund is skipped, because its sale was recorded with a refunded total; if that total lacks it, import the sale again with the new total";
 
 /// The connection and the keys that record a merchant's sales.
 pub struct Till {
@@ -45,11 +45,11 @@ pub struct Till {
 
 /// The outcome of a batch.
 #[derive(Default)]
-pub(crate) struct Batch {
+pub(crate) struct BatchOutcome {
     pub(crate) entries: Recording,
     /// The index of each rejected sale, with its result code.
     pub(crate) rejected: Vec<(usize, u16)>,
-    /// The indexes of the refunds to which [`SKIPPED`] applies.
+    /// The indexes of the refunds to which [`REFUND_SKIPPED`] applies.
     pub(crate) skipped: Vec<usize>,
     /// The indexes of the refunds that name no member, and whose sale has no points.
     pub(crate) unmatched: Vec<usize>,
@@ -57,7 +57,7 @@ pub(crate) struct Batch {
 
 /// Returns `reference#suffix`, the reference for an additional entry about a sale. `reference` is
 /// hashed if the result would be too long.
-fn derived(reference: &str, suffix: &str) -> String {
+fn derived_reference(reference: &str, suffix: &str) -> String {
     let fits = reference.len() + suffix.len() < MAX_REFERENCE;
     if fits {
         format!("{reference}#{suffix}")
@@ -68,7 +68,7 @@ fn derived(reference: &str, suffix: &str) -> String {
 
 /// Whether `next` can join a batch. A refund is planned from the ledger's state, so it cannot join
 /// a batch that already affects its sale.
-pub(crate) fn fits<M>(batch: &[Sale<M>], next: &Sale<M>) -> bool {
+pub(crate) fn fits_in_batch<M>(batch: &[Sale<M>], next: &Sale<M>) -> bool {
     // A sale with a refund can take two entries.
     let entries = batch.len()
         + batch
@@ -77,10 +77,13 @@ pub(crate) fn fits<M>(batch: &[Sale<M>], next: &Sale<M>) -> bool {
             .filter(|sale| sale.refund.is_some())
             .count();
     entries < MAX_ENTRIES
-        && (next.refund.is_none() || batch.iter().all(|sale| sale.subject() != next.subject()))
+        && (next.refund.is_none()
+            || batch
+                .iter()
+                .all(|sale| sale.sale_reference() != next.sale_reference()))
 }
 
-pub(crate) fn reason(reference: &str, code: u16) -> String {
+pub(crate) fn rejection_reason(reference: &str, code: u16) -> String {
     match code {
         ENTRY_CONFLICT => {
             format!(
@@ -93,7 +96,7 @@ pub(crate) fn reason(reference: &str, code: u16) -> String {
 }
 
 /// Runs `step` up to `ATTEMPTS` times, retrying while the chain is unreachable or slow.
-pub(crate) async fn patiently<T, F: Future<Output = Result<T, RecordError>>>(
+pub(crate) async fn with_retries<T, F: Future<Output = Result<T, RecordError>>>(
     step: impl Fn() -> F,
 ) -> Result<T, RecordError> {
     use ChainError::{NotProven, Refused, Timeout, Unreachable};
@@ -111,7 +114,7 @@ pub(crate) async fn patiently<T, F: Future<Output = Result<T, RecordError>>>(
     step().await
 }
 
-pub(crate) fn change(member: MemberId, units: u64, is_negative: bool) -> Change {
+pub(crate) fn award_or_deduct(member: MemberId, units: u64, is_negative: bool) -> Change {
     if is_negative {
         Change::Deduct { member, units }
     } else {
@@ -124,7 +127,7 @@ pub(crate) fn change(member: MemberId, units: u64, is_negative: bool) -> Change 
 
 impl Till {
     /// Replaces a sale's member number with the hashed id that the ledger stores.
-    pub(crate) fn hashed(
+    pub(crate) fn hash_member(
         &self,
         Sale {
             reference,
@@ -145,7 +148,7 @@ impl Till {
         points.saturating_mul(10u64.saturating_pow(self.program.decimals.into()))
     }
 
-    async fn first_use(&self, reference: &str) -> Result<Option<Recorded>, ChainError> {
+    async fn recorded_entry(&self, reference: &str) -> Result<Option<Recorded>, ChainError> {
         self.chain
             .till_entry(&self.program.merchant, reference)
             .await
@@ -155,12 +158,12 @@ impl Till {
     /// can still be reversed. The award gets a derived reference if another entry, such as a
     /// redemption, has taken the receipt's own reference.
     async fn award_of(&self, receipt: &str) -> Result<(String, Option<u64>), ChainError> {
-        match self.first_use(receipt).await? {
+        match self.recorded_entry(receipt).await? {
             // Only an award is reversible.
             Some(first) if first.reversible.is_none() => {
-                let other = derived(receipt, "earned");
+                let other = derived_reference(receipt, "earned");
                 let left = self
-                    .first_use(&other)
+                    .recorded_entry(&other)
                     .await?
                     .and_then(|first| first.reversible);
                 Ok((other, left))
@@ -169,23 +172,23 @@ impl Till {
         }
     }
 
-    /// Returns the entries that bring the ledger up to date with a sale, or `None` if it is [`SKIPPED`].
-    async fn plan(&self, sale: &Sale<MemberId>) -> Result<Option<Vec<Entry>>, ChainError> {
+    /// Returns the entries that bring the ledger up to date with a sale, or `None` if it is [`REFUND_SKIPPED`].
+    async fn plan_entries(&self, sale: &Sale<MemberId>) -> Result<Option<Vec<Entry>>, ChainError> {
         let units = self.units(sale.points.unsigned_abs());
-        let plain = |reference: &str| {
+        let plain_entries = |reference: &str| {
             let member = sale.member.filter(|_| units > 0);
             Vec::from_iter(member.map(|member| Entry {
                 reference: reference.into(),
-                change: change(member, units, sale.points < 0),
+                change: award_or_deduct(member, units, sale.points < 0),
             }))
         };
         let Some(refund) = &sale.refund else {
-            return Ok(Some(plain(&sale.reference)));
+            return Ok(Some(plain_entries(&sale.reference)));
         };
 
-        let first_total = derived(sale.subject(), "refunded");
-        let has_totals = self.first_use(&first_total).await?.is_some();
-        let (award, left) = self.award_of(sale.subject()).await?;
+        let first_total = derived_reference(sale.sale_reference(), "refunded");
+        let has_totals = self.recorded_entry(&first_total).await?.is_some();
+        let (award, left) = self.award_of(sale.sale_reference()).await?;
         let reverse = |reference, units| Entry {
             reference,
             change: Change::Reverse {
@@ -197,14 +200,14 @@ impl Till {
         Ok(Some(match refund {
             Refund::Leaves(kept) => {
                 let mut entries = if left.is_none() {
-                    plain(&award)
+                    plain_entries(&award)
                 } else {
                     Vec::new()
                 };
                 let left = left.unwrap_or(units);
                 // Two writers that have read the same state choose the same reference, so only one of them reverses.
                 let reference = if has_totals {
-                    derived(&sale.reference, &format!("refunded-from-{left}"))
+                    derived_reference(&sale.reference, &format!("refunded-from-{left}"))
                 } else {
                     first_total
                 };
@@ -218,27 +221,30 @@ impl Till {
             Refund::Of { .. } if has_totals || left.is_none() && sale.member.is_none() => {
                 Vec::new()
             }
-            Refund::Of { sale: None, .. } if left.is_none() => plain(&sale.reference),
-            Refund::Of { ordinal, .. } => match self.first_use(&sale.reference).await? {
+            Refund::Of { sale: None, .. } if left.is_none() => plain_entries(&sale.reference),
+            Refund::Of { ordinal, .. } => match self.recorded_entry(&sale.reference).await? {
                 // The refund was imported before without its sale.
                 Some(first)
-                    if plain("")
+                    if plain_entries("")
                         .iter()
                         .any(|entry| entry.content() == first.content) =>
                 {
                     Vec::new()
                 }
                 _ => vec![reverse(
-                    derived(&sale.reference, &format!("refund{}-{ordinal}", sale.points)),
+                    derived_reference(&sale.reference, &format!("refund{}-{ordinal}", sale.points)),
                     units,
                 )],
             },
         }))
     }
 
-    /// Records one batch of sales, which must have been assembled with [`fits`].
-    pub(crate) async fn record(&self, sales: &[Sale<MemberId>]) -> Result<Batch, RecordError> {
-        let plans = Vec::from_iter(sales.iter().map(|sale| self.plan(sale)));
+    /// Records one batch of sales, which must have been assembled with [`fits_in_batch`].
+    pub(crate) async fn record(
+        &self,
+        sales: &[Sale<MemberId>],
+    ) -> Result<BatchOutcome, RecordError> {
+        let plans = Vec::from_iter(sales.iter().map(|sale| self.plan_entries(sale)));
         let plans: Vec<_> = stream::iter(plans)
             .buffered(CONCURRENT_READS)
             .try_collect()
@@ -253,7 +259,7 @@ impl Till {
         let unmatched = (0..plans.len()).filter(is_unmatched).collect();
 
         let plans = Vec::from_iter(plans.into_iter().map(Option::unwrap_or_default));
-        let mut batch = Batch {
+        let mut batch = BatchOutcome {
             skipped,
             unmatched,
             ..self
@@ -290,7 +296,7 @@ impl Till {
         }
 
         let second = self.record_groups(renamed).await?;
-        add(&mut batch.entries, second.entries);
+        add_recording(&mut batch.entries, second.entries);
         batch.rejected.extend(second.rejected);
         batch.rejected.sort_unstable();
         Ok(batch)
@@ -301,9 +307,9 @@ impl Till {
     pub(crate) async fn record_groups(
         &self,
         mut groups: Vec<(usize, Vec<Entry>)>,
-    ) -> Result<Batch, RecordError> {
+    ) -> Result<BatchOutcome, RecordError> {
         groups.retain(|(_, entries)| !entries.is_empty());
-        let mut batch = Batch::default();
+        let mut batch = BatchOutcome::default();
         let mut parts = Vec::from_iter((!groups.is_empty()).then_some(&groups[..]));
 
         while let Some(part) = parts.pop() {
@@ -314,11 +320,11 @@ impl Till {
                 .await
             {
                 Ok(done) => {
-                    add(&mut batch.entries, done);
+                    add_recording(&mut batch.entries, done);
                     continue;
                 }
                 Err(RecordError::Conflict(_)) => ENTRY_CONFLICT,
-                Err(RecordError::Rejected { code, .. }) if OF_ONE_ENTRY.contains(&code) => code,
+                Err(RecordError::Rejected { code, .. }) if PER_ENTRY_CODES.contains(&code) => code,
                 Err(error) => return Err(error),
             };
 
@@ -332,7 +338,7 @@ impl Till {
     }
 }
 
-pub(crate) fn add(sum: &mut Recording, more: Recording) {
+pub(crate) fn add_recording(sum: &mut Recording, more: Recording) {
     sum.recorded += more.recorded;
     sum.repeated += more.repeated;
 }

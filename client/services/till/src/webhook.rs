@@ -5,9 +5,9 @@ use axum::http::HeaderMap;
 use data_encoding::{BASE64, HEXLOWER_PERMISSIVE};
 use serde_json::Value;
 
-use crate::amount::{Per, plain};
-use crate::profile::{Profile, Signature, TagEncoding, WebhookFields};
-use crate::sale::{Sale, Statement, Status, reference};
+use crate::amount::{Per, parse_plain_number};
+use crate::profile::{Profile, SignatureFormat, TagEncoding, WebhookFields};
+use crate::sale::{ParsedSale, Sale, Status, parse_reference};
 
 /// The currencies of ISO 4217 whose smallest unit is not a hundredth, with their decimals.
 const MINOR_UNITS: [(&str, u32); 2] = [
@@ -20,7 +20,7 @@ const MINOR_UNITS: [(&str, u32); 2] = [
 
 /// Returns the values at a path such as `refunds[].total`, where `[]` stands for each item of a
 /// list. JSON null gives an empty string.
-fn texts(body: &Value, path: &str) -> Result<Vec<String>, String> {
+fn values_at(body: &Value, path: &str) -> Result<Vec<String>, String> {
     let mut values = vec![body];
     for step in path.trim_end_matches('?').split('.') {
         values = match step.strip_suffix("[]") {
@@ -46,8 +46,8 @@ fn texts(body: &Value, path: &str) -> Result<Vec<String>, String> {
 }
 
 /// Returns the one value at a path. It may be absent if the path ends with `?`.
-fn text(body: &Value, path: &str) -> Result<String, String> {
-    match &texts(body, path)?[..] {
+fn value_at(body: &Value, path: &str) -> Result<String, String> {
+    match &values_at(body, path)?[..] {
         [one] => Ok(one.clone()),
         [] if path.ends_with('?') => Ok(String::new()),
         _ => Err(format!(
@@ -101,7 +101,7 @@ impl Webhook {
     }
 
     pub(crate) fn authenticate(&self, headers: &HeaderMap, body: &[u8]) -> Result<(), String> {
-        let Signature {
+        let SignatureFormat {
             header,
             prefix,
             encoding,
@@ -124,11 +124,11 @@ impl Webhook {
     }
 
     /// Sums the amounts at a path, if there are any.
-    fn sum(&self, body: &Value, path: Option<&String>) -> Result<Option<i128>, String> {
+    fn sum_amounts(&self, body: &Value, path: Option<&String>) -> Result<Option<i128>, String> {
         let Some(path) = path else { return Ok(None) };
         let decimals = match &self.fields.minor_units_of {
             Some(path) => {
-                let currency = text(body, path)?.to_uppercase();
+                let currency = value_at(body, path)?.to_uppercase();
                 MINOR_UNITS
                     .iter()
                     .find(|(all, _)| all.split(' ').any(|code| code == currency))
@@ -137,11 +137,11 @@ impl Webhook {
             None => self.fields.decimals.into(),
         };
 
-        texts(body, path)?
+        values_at(body, path)?
             .iter()
             .filter(|text| !text.is_empty())
             .try_fold(None, |sum, text| {
-                let amount = plain(text).ok_or_else(|| {
+                let amount = parse_plain_number(text).ok_or_else(|| {
                     format!("{path:?} must be a number with a decimal point, such as 12.50")
                 })?;
                 Ok(Some(sum.unwrap_or(0) + amount / 10i128.pow(decimals)))
@@ -154,53 +154,53 @@ impl Webhook {
         let body = &serde_json::from_slice(body)
             .map_err(|error| format!("the body is not JSON: {error}"))?;
 
-        let holds = |(path, value): (&String, &String)| {
-            texts(body, path).is_ok_and(|found| found.contains(value))
+        let has_value = |(path, value): (&String, &String)| {
+            values_at(body, path).is_ok_and(|found| found.contains(value))
         };
-        if !fields.only.iter().all(holds) || fields.skip.iter().any(holds) {
+        if !fields.only.iter().all(has_value) || fields.skip.iter().any(has_value) {
             return Ok(None);
         }
 
         let amount = self
-            .sum(body, Some(&fields.amount))?
+            .sum_amounts(body, Some(&fields.amount))?
             .ok_or_else(|| format!("the body has no amount in {:?}", fields.amount))?;
-        let beyond_net = self
-            .sum(body, fields.net.as_ref())?
+        let implied_refund = self
+            .sum_amounts(body, fields.net.as_ref())?
             .map(|net| (amount - net).max(0));
         let status = fields
             .status
             .as_ref()
-            .map(|path| self.profile.status(&text(body, path)?))
+            .map(|path| self.profile.status(&value_at(body, path)?))
             .transpose()?;
         let sale = fields
             .sale
             .as_ref()
-            .map(|path| texts(body, path))
+            .map(|path| values_at(body, path))
             .transpose()?
             .unwrap_or_default()
             .concat();
 
-        let says = Statement {
-            reference: reference(&text(body, &fields.reference)?)?.into(),
+        let statement = ParsedSale {
+            reference: parse_reference(&value_at(body, &fields.reference)?)?.into(),
             member: self
                 .profile
-                .member(&text(body, &fields.member)?)?
+                .member(&value_at(body, &fields.member)?)?
                 .map(Into::into),
             status: status.flatten().unwrap_or(Status::Paid),
             amount,
             refunded: self
-                .sum(body, fields.refunded.as_ref())?
-                .or(beyond_net)
+                .sum_amounts(body, fields.refunded.as_ref())?
+                .or(implied_refund)
                 .unwrap_or(0),
             sale: (!sale.is_empty())
-                .then(|| reference(&sale))
+                .then(|| parse_reference(&sale))
                 .transpose()?
                 .map(Into::into),
         };
 
-        if says.member.is_none() && !says.is_refund() {
+        if statement.member.is_none() && !statement.is_refund() {
             return Ok(None);
         }
-        Ok(Some(says.into_sale(self.per)?).filter(Sale::has_effect))
+        Ok(Some(statement.into_sale(self.per)?).filter(Sale::has_effect))
     }
 }

@@ -13,11 +13,11 @@ const MAX_UNPACKED: u64 = 256 << 20;
 const MAX_ROWS: u32 = 1 << 20;
 const MAX_COLUMNS: usize = 16_384;
 /// Stands for a line break within a cell.
-pub(crate) const BREAK: &str = "\u{2028}";
+pub(crate) const CELL_LINE_BREAK: &str = "\u{2028}";
 
 /// Marks a cell that cannot be imported. The cell is written as its text, this marker, and the
 /// reason.
-pub(crate) const FLAW: char = '\u{1}';
+pub(crate) const BAD_CELL_MARKER: char = '\u{1}';
 
 fn unreadable(why: impl std::fmt::Display) -> TillError {
     invalid(
@@ -37,7 +37,7 @@ fn too_large() -> TillError {
 
 /// Formats a number with the 15 significant digits that a spreadsheet keeps. Three decimals are
 /// padded to four, so that the point is not mistaken for a thousands separator.
-fn number(value: f64) -> String {
+fn format_number(value: f64) -> String {
     if value.abs() >= 1e15 {
         return format!("{value:E}").replace('E', "E+");
     }
@@ -53,7 +53,7 @@ fn number(value: f64) -> String {
     }
 }
 
-fn text(cell: &DataRef<'_>, format: &str) -> String {
+fn cell_text(cell: &DataRef<'_>, format: &str) -> String {
     match cell {
         // A format such as 000000 shows a member number with its leading zeros.
         DataRef::Float(value)
@@ -62,20 +62,20 @@ fn text(cell: &DataRef<'_>, format: &str) -> String {
                 && format.len() < 32
                 && format.bytes().all(|byte| byte == b'0') =>
         {
-            format!("{:0>1$}", number(*value), format.len())
+            format!("{:0>1$}", format_number(*value), format.len())
         }
-        DataRef::Float(value) => number(*value),
-        DataRef::DateTime(date) => format!("{}{FLAW}is a date", date.as_f64()),
+        DataRef::Float(value) => format_number(*value),
+        DataRef::DateTime(date) => format!("{}{BAD_CELL_MARKER}is a date", date.as_f64()),
         other => calamine::Data::from(other.clone())
             .to_string()
             .replace("\r\n", "\n")
-            .replace(['\r', '\n'], BREAK),
+            .replace(['\r', '\n'], CELL_LINE_BREAK),
     }
 }
 
 /// Returns the positions of a sheet's formulas if none has a saved result. Otherwise a spreadsheet
 /// has calculated the sheet, and the set is empty.
-fn uncalculated(
+fn uncalculated_formulas(
     workbook: &mut Xlsx<BufReader<File>>,
     sheet: &str,
 ) -> Result<BTreeSet<(u32, u32)>, TillError> {
@@ -132,7 +132,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
         ));
     };
 
-    let formulas = uncalculated(&mut workbook, name)?;
+    let formulas = uncalculated_formulas(&mut workbook, name)?;
     let merged = workbook
         .merge_cells_by_sheet_name(name)
         .map_err(unreadable)?;
@@ -144,7 +144,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
     );
 
     let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
-    let mut out = BufWriter::new(crate::repeats::temporary()?);
+    let mut out = BufWriter::new(crate::repeats::temporary_file()?);
     let mut at = (0, 0);
     let mut written = 0;
     while let Some((cell, style)) = cells.next_cell_with_style_id().map_err(unreadable)? {
@@ -157,18 +157,18 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
             .styles()
             .get(style)
             .and_then(|style| style.number_format.as_ref());
-        let value = match text(
+        let value = match cell_text(
             cell.get_value(),
             format.map_or("", |format| &format.format_code),
         )
         .replace('"', "\"\"")
         {
             _ if formulas.contains(&(row, column)) => {
-                format!("{FLAW}is a formula without a saved result")
+                format!("{BAD_CELL_MARKER}is a formula without a saved result")
             }
             value if value.is_empty() => continue,
             value if merged.contains(&(row, column)) => {
-                format!("{value}{FLAW}is merged over several rows")
+                format!("{value}{BAD_CELL_MARKER}is merged over several rows")
             }
             value => value,
         };

@@ -12,7 +12,7 @@ use wmall_ledger::{AccountId, DAY_MS};
 /// Number of recent days that are checked for alerts.
 pub(crate) const CHECKED_DAYS: u64 = 7;
 /// Number of days before each checked day that form its baseline.
-pub(crate) const USUAL_DAYS: u64 = 28;
+pub(crate) const BASELINE_DAYS: u64 = 28;
 const MIN_SAMPLES: usize = 5;
 
 /// What is unusual.
@@ -38,13 +38,13 @@ pub enum AlertKind {
 }
 
 impl AlertKind {
-    /// Returns the number of decimals of an alert's figures. `of_points` is the number of decimals
+    /// Returns the number of decimals of an alert's figures. `points_decimals` is the number of decimals
     /// of the merchant's points.
-    pub fn decimals(self, of_points: u8) -> u8 {
+    pub fn decimals(self, points_decimals: u8) -> u8 {
         match self {
             Self::HighRefunds => wmall_chain_runtime::point::POINT_DECIMALS,
             Self::HighWriteOffs | Self::RepeatedRefunds => 0,
-            _ => of_points,
+            _ => points_decimals,
         }
     }
 }
@@ -70,14 +70,14 @@ pub struct Alert {
 
 /// The daily sums and order statistics from which alerts are computed.
 #[derive(Default)]
-pub(crate) struct Activity {
+pub(crate) struct ShopActivity {
     /// By kind, day and account.
     sums: BTreeMap<(AlertKind, u64, AccountId), u64>,
     /// For each buyer: the number of shipped orders, the number of these with a refund, and the day
     /// of the last refund.
     buyers: BTreeMap<AccountId, [u64; 3]>,
     /// The totals of the shipped orders.
-    totals: Vec<u64>,
+    order_totals: Vec<u64>,
 }
 
 fn median(mut all: Vec<u64>) -> u64 {
@@ -85,7 +85,7 @@ fn median(mut all: Vec<u64>) -> u64 {
     all.get(all.len() / 2).copied().unwrap_or(0)
 }
 
-impl Activity {
+impl ShopActivity {
     pub(crate) fn add(&mut self, kind: AlertKind, at_ms: u64, account: AccountId, units: u64) {
         let sum = self
             .sums
@@ -124,7 +124,7 @@ impl Activity {
             .last()
             .map_or(0, |change| change.at_ms);
 
-        self.totals.push(order.total);
+        self.order_totals.push(order.total);
         let [shipped, refunded, day] = self.buyers.entry(order.buyer).or_default();
         *shipped += 1;
         if order.refunded > 0 {
@@ -144,7 +144,7 @@ impl Activity {
         let start = |day| (kind, day, AccountId([0; 32]));
         let earlier = self
             .sums
-            .range(start(day.saturating_sub(USUAL_DAYS))..start(day));
+            .range(start(day.saturating_sub(BASELINE_DAYS))..start(day));
         let own = earlier
             .clone()
             .filter(|((.., other), _)| *other == account)
@@ -158,7 +158,13 @@ impl Activity {
 
     /// Returns the baseline if `value` is unusually high, and `None` otherwise. The baseline is 0
     /// for activity without one.
-    fn exceeded(&self, kind: AlertKind, day: u64, account: AccountId, value: u64) -> Option<u64> {
+    fn exceeded_baseline(
+        &self,
+        kind: AlertKind,
+        day: u64,
+        account: AccountId,
+        value: u64,
+    ) -> Option<u64> {
         let Some(samples) = self
             .samples(kind, day, account)
             .filter(|_| kind != AlertKind::AwardToSelf)
@@ -166,7 +172,7 @@ impl Activity {
             // Rare activity has no usual level of its own.
             let limit = match kind {
                 AlertKind::AwardToSelf => 0,
-                AlertKind::HighRefunds => median(self.totals.clone()).saturating_mul(3),
+                AlertKind::HighRefunds => median(self.order_totals.clone()).saturating_mul(3),
                 AlertKind::HighReversals => {
                     median(self.samples(AlertKind::HighAwards, day, account)?)
                 }
@@ -197,7 +203,7 @@ impl Activity {
                     kind,
                     account,
                     value,
-                    usual: self.exceeded(kind, day, account, value)?,
+                    usual: self.exceeded_baseline(kind, day, account, value)?,
                 })
             });
 
@@ -226,9 +232,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_spike_alerts_but_a_busy_till_does_not() {
+    fn spike_alerts_but_busy_till_does_not() {
         let [quiet, busy, new] = [1, 2, 3].map(|byte| AccountId([byte; 32]));
-        let mut activity = Activity::default();
+        let mut activity = ShopActivity::default();
         for day in 0..=30 {
             activity.add(
                 AlertKind::HighAwards,

@@ -81,7 +81,7 @@ pub struct SegmentTotal {
 }
 
 /// Returns the quintile of `own` in `sorted`, from 1 to 5. Ties share their middle rank.
-fn fifth(sorted: &[u64], own: u64) -> u8 {
+fn quintile(sorted: &[u64], own: u64) -> u8 {
     let ranks = sorted.partition_point(|other| *other < own)
         + sorted.partition_point(|other| *other <= own);
     (1 + 5 * ranks / (2 * sorted.len())) as u8
@@ -109,8 +109,8 @@ pub fn scores(purchases: &[Purchase], now_ms: u64) -> Vec<CustomerScore> {
             .map(|(account, [last_ms, orders, spent])| {
                 let days = now_ms.saturating_sub(last_ms) / DAY_MS;
                 let recency = 5 - [30, 60, 120, 240].partition_point(|limit| *limit <= days) as u8;
-                let frequency = fifth(&by_orders, orders);
-                let value = fifth(&by_value, spent);
+                let frequency = quintile(&by_orders, orders);
+                let value = quintile(&by_value, spent);
                 let segment = match (recency, frequency, value) {
                     (4.., ..) if orders == 1 => Segment::Newcomer,
                     (4.., 4.., 4..) => Segment::Champion,
@@ -196,10 +196,10 @@ pub fn cohorts(purchases: &[Purchase], now_ms: u64) -> Vec<Cohort> {
             .map(|one| (month_of(one.at_ms.min(now_ms)), one.buyer)),
     );
 
-    let mut firsts = BTreeMap::new();
+    let mut first_months = BTreeMap::new();
     let mut all = BTreeMap::new();
     for (month, buyer) in visits {
-        let first = *firsts.entry(buyer).or_insert(month);
+        let first = *first_months.entry(buyer).or_insert(month);
         all.entry(first)
             .or_insert_with(|| vec![0; month_of(now_ms) - first + 1])[month - first] += 1;
     }

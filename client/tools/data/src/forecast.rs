@@ -32,7 +32,7 @@ pub struct RedemptionForecast {
 }
 
 /// Returns the mean of the same weekday in up to `weeks` earlier weeks. `day` is at least 7.
-fn expected(history: &[u64], day: usize, weeks: usize) -> u64 {
+fn weekday_mean(history: &[u64], day: usize, weeks: usize) -> u64 {
     let earlier = history[..=day - 7].iter().rev().step_by(7).take(weeks);
     let count = earlier.len() as u128;
     ((earlier.map(|units| u128::from(*units)).sum::<u128>() + count / 2) / count) as u64
@@ -51,7 +51,7 @@ impl RedemptionForecast {
         let error = |weeks| {
             let errors = tested
                 .clone()
-                .map(|day| u128::from(history[day].abs_diff(expected(history, day, weeks))));
+                .map(|day| u128::from(history[day].abs_diff(weekday_mean(history, day, weeks))));
             (100 * errors.sum::<u128>())
                 .checked_div(actual)
                 .map(|percent| percent.try_into().unwrap_or(u64::MAX))
@@ -59,7 +59,7 @@ impl RedemptionForecast {
 
         let day = |ahead| DayForecast {
             day_ms: today_ms + ahead as u64 * DAY_MS,
-            units: expected(history, history.len() + ahead, 4),
+            units: weekday_mean(history, history.len() + ahead, 4),
         };
         Self {
             days: (0..7).map(day).collect(),

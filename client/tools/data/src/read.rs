@@ -9,7 +9,7 @@ use wmall_chain_runtime::points::{Act, Change, Event};
 use wmall_client::{ChainClient, ChainError};
 use wmall_ledger::{AccountId, DAY_MS, LedgerEvent, Receipt, Transaction, Unsigned, decode};
 
-use crate::alerts::{Activity, Alert, AlertKind, CHECKED_DAYS, USUAL_DAYS};
+use crate::alerts::{Alert, AlertKind, BASELINE_DAYS, CHECKED_DAYS, ShopActivity};
 use crate::customers::Purchase;
 use crate::forecast::RedemptionForecast;
 use crate::funnel::Funnel;
@@ -46,7 +46,11 @@ fn days_ago(days: u64) -> u64 {
 }
 
 /// Returns the entries of a till's transaction that had an effect, each with its units.
-fn entries(unsigned: &Unsigned, receipt: &Receipt, of: AccountId) -> Option<Vec<(Change, u64)>> {
+fn recorded_entries(
+    unsigned: &Unsigned,
+    receipt: &Receipt,
+    wanted_merchant: AccountId,
+) -> Option<Vec<(Change, u64)>> {
     let Act::Record { merchant, entries } = Act::of(&unsigned.body)? else {
         return None;
     };
@@ -56,7 +60,7 @@ fn entries(unsigned: &Unsigned, receipt: &Receipt, of: AccountId) -> Option<Vec<
         Event::Repeated { .. } => Some(None),
         _ => None,
     });
-    (merchant == of).then(|| {
+    (merchant == wanted_merchant).then(|| {
         entries
             .into_iter()
             .zip(results)
@@ -67,7 +71,7 @@ fn entries(unsigned: &Unsigned, receipt: &Receipt, of: AccountId) -> Option<Vec<
 
 /// Whether a transaction's burns are not redemptions: claiming a voucher burns a debt, and the
 /// council burns the points of a retired listing.
-fn is_no_redemption(unsigned: &Unsigned) -> bool {
+fn burns_without_redeeming(unsigned: &Unsigned) -> bool {
     unsigned.sender == wmall_ledger::council()
         || matches!(Act::of(&unsigned.body), Some(Act::Claim { .. }))
 }
@@ -77,7 +81,7 @@ impl Insights<'_> {
     /// returned, up to 200,000 orders or two million order lines.
     pub async fn purchases(self) -> Result<Recent<Vec<Purchase>>, ChainError> {
         let mut result = Vec::new();
-        let mut count = 0;
+        let mut line_count = 0;
         let mut until_ms = u64::MAX;
 
         // The list is oldest first, so it is read in windows from the present backwards.
@@ -87,7 +91,7 @@ impl Insights<'_> {
             .map(days_ago)
             .chain([0])
         {
-            let whole = result.len();
+            let len_before_window = result.len();
             let mut fits = true;
             let visit = |closed_ms, OrderDetails { order, lines, .. }| {
                 let at_ms = order.entered_ms(OrderState::Placed).unwrap_or(closed_ms);
@@ -103,8 +107,8 @@ impl Insights<'_> {
                     products,
                 }));
 
-                count += lines.len().max(1);
-                fits = count <= MAX_LINES && result.len() <= MAX_PURCHASES;
+                line_count += lines.len().max(1);
+                fits = line_count <= MAX_LINES && result.len() <= MAX_PURCHASES;
                 fits
             };
             self.chain
@@ -112,7 +116,7 @@ impl Insights<'_> {
                 .await?;
 
             if !fits {
-                result.truncate(whole);
+                result.truncate(len_before_window);
                 return Ok(Recent {
                     result,
                     cut_ms: Some(until_ms.min(now_ms())),
@@ -129,7 +133,7 @@ impl Insights<'_> {
 
     /// Visits the orders placed since `since_ms`, newest first. If `MAX_PAGES` is reached, returns
     /// the time of the oldest order visited.
-    async fn orders(
+    async fn visit_orders(
         self,
         since_ms: u64,
         mut visit: impl FnMut(&Order),
@@ -155,8 +159,8 @@ impl Insights<'_> {
         Ok(last.as_ref().map(placed_ms))
     }
 
-    /// Like [`Self::orders`], for the transactions and scheduled actions of a feed.
-    async fn feed(
+    /// Like [`Self::visit_orders`], for the transactions and scheduled actions of a feed.
+    async fn visit_feed(
         self,
         feed: Feed,
         since_ms: u64,
@@ -203,7 +207,7 @@ impl Insights<'_> {
     pub async fn funnel(self, days: u64) -> Result<Recent<Funnel>, ChainError> {
         let mut result = Funnel::default();
         let cut_ms = self
-            .orders(days_ago(days), |order| result.add(order))
+            .visit_orders(days_ago(days), |order| result.add(order))
             .await?;
         Ok(Recent { result, cut_ms })
     }
@@ -215,12 +219,14 @@ impl Insights<'_> {
         let mut days = BTreeMap::<u64, u64>::new();
         let visit = |at_ms, unsigned: Option<&Unsigned>, receipt: &Receipt| {
             let sum = days.entry(at_ms / DAY_MS).or_default();
-            *sum = match unsigned.and_then(|unsigned| entries(unsigned, receipt, self.merchant)) {
+            *sum = match unsigned
+                .and_then(|unsigned| recorded_entries(unsigned, receipt, self.merchant))
+            {
                 Some(all) => all
                     .iter()
                     .filter(|(change, _)| matches!(change, Change::Redeem { .. }))
                     .fold(*sum, |sum, (_, units)| sum.saturating_add(*units)),
-                None if unsigned.is_some_and(is_no_redemption) => *sum,
+                None if unsigned.is_some_and(burns_without_redeeming) => *sum,
                 None => receipt
                     .ledger_events()
                     .fold(*sum, |sum, event| match event {
@@ -232,7 +238,7 @@ impl Insights<'_> {
             };
         };
         let cut_ms = self
-            .feed(Feed::Supply(points.0), days_ago(FORECAST_DAYS + 1), visit)
+            .visit_feed(Feed::Supply(points.0), days_ago(FORECAST_DAYS + 1), visit)
             .await?;
 
         let today = now_ms() / DAY_MS;
@@ -250,24 +256,25 @@ impl Insights<'_> {
     /// Returns the alerts of the last seven days, newest first. A validator must keep a transaction index.
     pub async fn alerts(self) -> Result<Recent<Vec<Alert>>, ChainError> {
         let merchant = self.merchant;
-        let mut activity = Activity::default();
+        let mut activity = ShopActivity::default();
 
         let visit = |at_ms, unsigned: Option<&Unsigned>, receipt: &Receipt| {
             let Some(unsigned) = unsigned else { return };
-            for (change, units) in entries(unsigned, receipt, merchant).unwrap_or_default() {
+            for (change, units) in recorded_entries(unsigned, receipt, merchant).unwrap_or_default()
+            {
                 activity.add_entry(at_ms, unsigned.sender, &change, units);
             }
         };
         let feed_cut = self
-            .feed(
+            .visit_feed(
                 Feed::Account(merchant.into()),
-                days_ago(CHECKED_DAYS + USUAL_DAYS),
+                days_ago(CHECKED_DAYS + BASELINE_DAYS),
                 visit,
             )
             .await?;
 
         let orders_cut = self
-            .orders(days_ago(90), |order| activity.add_order(order))
+            .visit_orders(days_ago(90), |order| activity.add_order(order))
             .await?;
 
         let mut before = None;

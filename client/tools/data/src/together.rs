@@ -16,7 +16,7 @@ pub struct BoughtTogether {
     /// Sorted by buyer, so that distinct buyers can be counted in one pass.
     purchases: Vec<Purchase>,
     /// The indexes of the purchases that have each product.
-    with: HashMap<u32, Vec<u32>>,
+    by_product: HashMap<u32, Vec<u32>>,
 }
 
 impl BoughtTogether {
@@ -25,22 +25,25 @@ impl BoughtTogether {
         purchases.retain(|purchase| purchase.products.len() <= MAX_PRODUCTS);
         purchases.sort_by_key(|purchase| purchase.buyer);
 
-        let mut with = HashMap::<u32, Vec<u32>>::new();
+        let mut by_product = HashMap::<u32, Vec<u32>>::new();
         for (index, purchase) in (0..).zip(&mut purchases) {
             purchase.products.sort_unstable();
             purchase.products.dedup();
             purchase
                 .products
                 .iter()
-                .for_each(|product| with.entry(*product).or_default().push(index));
+                .for_each(|product| by_product.entry(*product).or_default().push(index));
         }
 
-        Self { purchases, with }
+        Self {
+            purchases,
+            by_product,
+        }
     }
 
-    /// Returns the result of [`Self::with`] for every product, omitting empty lists.
+    /// Returns the result of [`Self::by_product`] for every product, omitting empty lists.
     pub fn lists(&self, count: usize) -> HashMap<u32, Vec<u32>> {
-        self.with
+        self.by_product
             .keys()
             .map(|id| (*id, self.with(*id, count)))
             .filter(|(_, others)| !others.is_empty())
@@ -52,7 +55,7 @@ impl BoughtTogether {
     /// orders, so that best sellers do not fill every list.
     pub fn with(&self, product: u32, count: usize) -> Vec<u32> {
         let mut pairs = HashMap::new();
-        for index in self.with.get(&product).into_iter().flatten() {
+        for index in self.by_product.get(&product).into_iter().flatten() {
             let Purchase {
                 buyer, products, ..
             } = &self.purchases[*index as usize];
@@ -66,7 +69,10 @@ impl BoughtTogether {
             .into_iter()
             .filter(|(_, (buyers, _))| *buyers >= MIN_BUYERS);
         let mut ranked = Vec::from_iter(frequent.map(|(id, (buyers, _))| {
-            (f64::from(buyers) / (self.with[&id].len() as f64).sqrt(), id)
+            (
+                f64::from(buyers) / (self.by_product[&id].len() as f64).sqrt(),
+                id,
+            )
         }));
         ranked.sort_by(|one, other| other.0.total_cmp(&one.0).then(one.1.cmp(&other.1)));
         ranked.iter().take(count).map(|(_, id)| *id).collect()
@@ -78,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pair_needs_five_buyers_and_outranks_a_best_seller() {
+    fn pair_needs_five_buyers_and_outranks_best_seller() {
         let order = |buyer, products: &[u32]| Purchase {
             buyer: wmall_ledger::AccountId([buyer; 32]),
             at_ms: 0,

@@ -132,7 +132,7 @@ impl PartFile {
         };
 
         let file = self.file.try_clone().map_err(failed)?;
-        let chunks = download.manifest().clone();
+        let manifest = download.manifest().clone();
         let has_content = older.is_some() || file.metadata().map_err(failed)?.len() > 0;
         // The object may predate a rotation of the key.
         let keys = if has_content {
@@ -146,7 +146,7 @@ impl PartFile {
             missing_ranges(
                 &file,
                 older.as_ref(),
-                &chunks,
+                &manifest,
                 keys.map(|keys| (keys, size)),
             )
         });
@@ -218,8 +218,12 @@ fn missing_ranges(
     }
 
     for (number, id) in manifest.chunks().iter().enumerate() {
-        let stored = number as u64 * u64::from(manifest.chunk_size());
-        let [start, end] = [stored, stored + u64::from(manifest.chunk_size())].map(|offset| {
+        let stored_offset = number as u64 * u64::from(manifest.chunk_size());
+        let [start, end] = [
+            stored_offset,
+            stored_offset + u64::from(manifest.chunk_size()),
+        ]
+        .map(|offset| {
             sealer
                 .as_mut()
                 .map_or(offset, |sealer| sealer.seek(offset))
@@ -228,17 +232,19 @@ fn missing_ranges(
         buffer.resize((end - start) as usize, 0);
 
         let is_last = number + 1 == manifest.chunks().len();
-        let mut is_in = |file: &File| {
+        let mut has_chunk = |file: &File| {
             file.read_exact_at(&mut buffer, start).is_ok()
                 && match &mut sealer {
-                    Some(sealer) => sealed_id(sealer, stored, &buffer, is_last) == Some(*id),
+                    Some(sealer) => {
+                        sealed_chunk_id(sealer, stored_offset, &buffer, is_last) == Some(*id)
+                    }
                     None => ChunkId::of(&buffer) == *id,
                 }
         };
-        if start == end || is_in(part) {
+        if start == end || has_chunk(part) {
             continue;
         }
-        if older.is_some_and(is_in) {
+        if older.is_some_and(has_chunk) {
             part.write_all_at(&buffer, start)?;
             continue;
         }
@@ -253,7 +259,12 @@ fn missing_ranges(
 }
 
 /// Encrypts `content` as the chunk at offset `stored` of a sealed file, and returns the chunk's id.
-fn sealed_id(sealer: &mut Sealer, stored: u64, content: &[u8], is_last: bool) -> Option<ChunkId> {
+fn sealed_chunk_id(
+    sealer: &mut Sealer,
+    stored: u64,
+    content: &[u8],
+    is_last: bool,
+) -> Option<ChunkId> {
     let mut hasher = blake3::Hasher::new();
     sealer.seek(stored);
     hasher.update(sealer.push(content).ok()?);
@@ -299,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sealed_download_resumes_too() {
+    fn sealed_download_resumes() {
         let keys = SealKeys::new([[1; 32]]);
         let content = vec![7; 5 * CHUNK as usize];
         let stored = keys.seal(&content).unwrap();
@@ -318,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_file_that_is_locked_or_linked_is_not_used() {
+    fn locked_or_linked_part_file_is_not_used() {
         let directory = tempfile::tempdir().unwrap();
         let open = |name: &str| {
             PartFile::open(

@@ -95,7 +95,11 @@ impl Names {
     pub(crate) fn amount_cell(&self, asset: AssetId, units: u64) -> Cell {
         Cell::new(
             self.amount(asset, units),
-            amount_json(&self.key(asset), units.into(), self.decimals(asset)),
+            amount_json(
+                &self.symbol_or_id(asset),
+                units.into(),
+                self.decimals(asset),
+            ),
         )
         .class("number")
     }
@@ -110,19 +114,19 @@ impl Names {
         let text = format!("{sign}{}", self.amount(asset, units.unsigned_abs() as u64));
         Cell::new(
             text,
-            amount_json(&self.key(asset), units, self.decimals(asset)),
+            amount_json(&self.symbol_or_id(asset), units, self.decimals(asset)),
         )
         .class(class)
     }
 
     pub(crate) fn asset_cell(&self, asset: AssetId) -> Cell {
-        Cell::text(self.key(asset)).link(format!("/assets/{}", self.key(asset)))
+        Cell::text(self.symbol_or_id(asset)).link(format!("/assets/{}", self.symbol_or_id(asset)))
     }
 
     /// An account without a link, because the caller may not see it.
     pub(crate) fn account_cell(&self, account: &AccountId) -> Cell {
         let value = json!({ "address": account.address(), "name": self.name(account) });
-        Cell::new(self.who(account), value).class(if self.name(account).is_some() {
+        Cell::new(self.name_or_address(account), value).class(if self.name(account).is_some() {
             "words"
         } else {
             "id"

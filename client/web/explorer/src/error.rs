@@ -59,7 +59,7 @@ pub(crate) fn unavailable(code: &'static str, reason: impl ToString) -> PageErro
 }
 
 /// Reports `NotFound` as invalid input, for a name that the user typed into a form. Other errors stay as they are.
-pub(crate) fn mistyped(error: ChainError) -> PageError {
+pub(crate) fn not_found_as_invalid(error: ChainError) -> PageError {
     if let ChainError::NotFound(why) = error {
         invalid(why)
     } else {

@@ -21,14 +21,14 @@ use wmall_runtime::tls::TlsFiles;
 use crate::app::App;
 use crate::cells::account_path;
 use crate::error::{Result, denied, not_found};
-use crate::http::{self, CONNECTIONS, Handler, Reply, Request};
+use crate::http::{self, CONNECTION_LIMITS, Handler, Reply, Request};
 use crate::pages;
-use crate::sign_in::{Seal, new_challenge};
+use crate::sign_in::{CookieSigner, new_challenge};
 use crate::site::{Site, Visit};
 
 /// The names of the two cookies, and their lifetimes in seconds.
-const CHALLENGE: (&str, u64) = ("challenge", 600);
-const SESSION: (&str, u64) = ("session", 12 * 3600);
+const CHALLENGE_COOKIE: (&str, u64) = ("challenge", 600);
+const SESSION_COOKIE: (&str, u64) = ("session", 12 * 3600);
 
 /// The settings of an [`Explorer`].
 pub struct ExplorerOptions {
@@ -53,7 +53,7 @@ struct Server {
     url: String,
     port: u16,
     auditors: Vec<AccountId>,
-    seal: Seal,
+    seal: CookieSigner,
     app: App,
 }
 
@@ -75,7 +75,7 @@ impl Explorer {
             auditors,
         } = options;
         wmall_runtime::files::raise_limit();
-        let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS).await?;
+        let listener = Bounded::bind(listen, tls.as_ref(), CONNECTION_LIMITS).await?;
         let address = listener.local_addr()?.address;
 
         let scheme = if tls.is_some() { "https" } else { "http" };
@@ -91,7 +91,7 @@ impl Explorer {
             url,
             port: address.port(),
             auditors,
-            seal: Seal::new(),
+            seal: CookieSigner::new(),
         };
         Ok(Self {
             server: Arc::new(server),
@@ -134,7 +134,7 @@ impl Server {
 
     /// Adds a signed cookie to a reply. A lifetime of zero deletes the cookie.
     fn with_cookie(&self, (purpose, seconds): (&str, u64), text: &str, reply: Reply) -> Reply {
-        let value = self.seal.close(purpose, text, now_ms() + seconds * 1000);
+        let value = self.seal.sign(purpose, text, now_ms() + seconds * 1000);
         let name = self.cookie_name(purpose);
         let secure = if self.url.starts_with("https:") {
             "; Secure"
@@ -149,7 +149,7 @@ impl Server {
 
     /// Returns a cookie's text if the cookie is authentic and has not expired.
     fn cookie<'a>(&self, request: &'a Request, (purpose, _): (&str, u64)) -> Option<&'a str> {
-        self.seal.open(
+        self.seal.verify(
             purpose,
             request.cookie(&self.cookie_name(purpose)),
             now_ms(),
@@ -165,7 +165,7 @@ impl Server {
     /// session ends when its key is removed from the account.
     async fn visit(&self, request: &Request) -> Result<Visit<'_>> {
         let session = self
-            .cookie(request, SESSION)
+            .cookie(request, SESSION_COOKIE)
             .and_then(|session| session.split_once('.'));
         match session.and_then(|(account, key)| account.parse().ok().zip(key.parse().ok())) {
             Some((account, Hex(key))) if self.has_key(&account, &key).await? => {
@@ -178,8 +178,8 @@ impl Server {
     }
 
     fn sign_in_page(&self, request: &Request) -> Reply {
-        let known = self.cookie(request, CHALLENGE);
-        let challenge = known.map_or_else(|| new_challenge(&self.url), Into::into);
+        let existing = self.cookie(request, CHALLENGE_COOKIE);
+        let challenge = existing.map_or_else(|| new_challenge(&self.url), Into::into);
         let steps = "Sign this challenge with your key: choose \"Sign in to explorer\" in your wallet, or run \
                      wmall explorer sign --key FILE CHALLENGE. Your key stays on your machine.";
         let form = Form::post(
@@ -199,10 +199,10 @@ impl Server {
             .section("2. Paste the response", [Block::Form(form)]);
 
         // A reload keeps the challenge, but does not extend its life.
-        if known.is_some() {
+        if existing.is_some() {
             page.into()
         } else {
-            self.with_cookie(CHALLENGE, &challenge, page.into())
+            self.with_cookie(CHALLENGE_COOKIE, &challenge, page.into())
         }
     }
 
@@ -214,7 +214,7 @@ impl Server {
             )
         };
         let challenge = self
-            .cookie(request, CHALLENGE)
+            .cookie(request, CHALLENGE_COOKIE)
             .ok_or_else(|| failed("this browser has no challenge, or it has expired"))?;
 
         let signer = check_response(challenge, request.form().await?.text("response"));
@@ -225,27 +225,27 @@ impl Server {
         }
 
         let reply = self.with_cookie(
-            (CHALLENGE.0, 0),
+            (CHALLENGE_COOKIE.0, 0),
             "",
             Reply::Redirect(account_path(&account)),
         );
-        Ok(self.with_cookie(SESSION, &format!("{account}.{}", Hex(key)), reply))
+        Ok(self.with_cookie(SESSION_COOKIE, &format!("{account}.{}", Hex(key)), reply))
     }
 
     async fn route(&self, request: &Request, visit: &Visit<'_>) -> Result<Reply> {
         let origin = request.header(header::ORIGIN);
-        let is_own = origin.is_empty()
+        let is_same_origin = origin.is_empty()
             || origin == self.url
             || origin.split("://").nth(1) == Some(request.header(header::HOST));
 
         match (request.is_post, &request.segments()[..]) {
-            (true, _) if !is_own => Err(denied(
+            (true, _) if !is_same_origin => Err(denied(
                 "the form was sent from another site",
                 "Open the explorer itself.",
             )),
             (true, ["login"]) => self.sign_in(request).await,
             (true, ["logout"]) => {
-                Ok(self.with_cookie((SESSION.0, 0), "", Reply::Redirect("/".into())))
+                Ok(self.with_cookie((SESSION_COOKIE.0, 0), "", Reply::Redirect("/".into())))
             }
             (true, _) => {
                 Err(not_found("the explorer changes nothing")

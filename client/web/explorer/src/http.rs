@@ -18,12 +18,12 @@ use crate::error::{PageError, Result, invalid, unavailable};
 use crate::language::{self, tr};
 
 /// The maximum number of connections, and the lifetime of each.
-pub(crate) const CONNECTIONS: (usize, Duration) = (2048, Duration::from_secs(600));
+pub(crate) const CONNECTION_LIMITS: (usize, Duration) = (2048, Duration::from_secs(600));
 /// Number of requests that are served concurrently. Others wait, within [`TIMEOUT`].
-const CONCURRENT: usize = 16;
+const MAX_CONCURRENT_REQUESTS: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(45);
-const MAX_FORM: usize = 256 << 10;
-const MAX_UPLOAD: usize = 64 << 20;
+const MAX_FORM_BYTES: usize = 256 << 10;
+const MAX_UPLOAD_BYTES: usize = 64 << 20;
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; \
                       manifest-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'";
 
@@ -54,7 +54,7 @@ impl Params {
     }
 
     /// Returns a form that filters a page, with these values in its fields.
-    pub(crate) fn filter(
+    pub(crate) fn filter_form(
         &self,
         path: impl Into<String>,
         fields: impl IntoIterator<Item = Field>,
@@ -162,7 +162,7 @@ impl Request {
     }
 
     pub(crate) async fn form(&self) -> Result<Params> {
-        Ok(Params::parse(&self.body(MAX_FORM).await?))
+        Ok(Params::parse(&self.body(MAX_FORM_BYTES).await?))
     }
 
     /// Reads a form that may have one file.
@@ -171,7 +171,7 @@ impl Request {
             return Ok((self.form().await?, Bytes::new()));
         };
 
-        let body = futures_util::stream::iter([io::Result::Ok(self.body(MAX_UPLOAD).await?)]);
+        let body = futures_util::stream::iter([io::Result::Ok(self.body(MAX_UPLOAD_BYTES).await?)]);
         let mut parts = multer::Multipart::new(body, boundary);
         let mut form = Params::default();
         let mut file = Bytes::new();
@@ -188,14 +188,14 @@ impl Request {
         Ok((form, file))
     }
 
-    fn is_json(&self) -> bool {
+    fn wants_json(&self) -> bool {
         self.query.text("format") == "json"
             || self.header(header::ACCEPT).starts_with("application/json")
     }
 
     /// Renders a reply or an error. `frame` surrounds a page in HTML.
     pub(crate) fn respond(&self, reply: Result<Reply>, frame: Frame<'_>) -> Response {
-        let is_json = self.is_json();
+        let is_json = self.wants_json();
         let json = |value: serde_json::Value| {
             (
                 [(header::CONTENT_TYPE, "application/json")],
@@ -283,7 +283,7 @@ pub(crate) trait Handler: Send + Sync + 'static {
 
 /// Serves until the future is dropped.
 pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::Result<()> {
-    let places = Arc::new(Semaphore::new(CONCURRENT));
+    let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS));
     let serve = move |request: axum::extract::Request| async move {
         let (head, body) = request.into_parts();
         let path = head.uri.path().into();
@@ -299,13 +299,13 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
         let limited = async {
             // The app's requests need no permit: they mostly wait for a validator, and the
             // connection limit bounds them.
-            let _place = if request.path.starts_with("/app/") {
+            let _permit = if request.path.starts_with("/app/") {
                 None
             } else {
-                places.acquire().await.ok()
+                permits.acquire().await.ok()
             };
-            let is_for_programs = request.is_json() || request.path.ends_with(".csv");
-            let is_chinese = !is_for_programs
+            let is_machine_readable = request.wants_json() || request.path.ends_with(".csv");
+            let is_chinese = !is_machine_readable
                 && language::prefers_chinese(request.header(header::ACCEPT_LANGUAGE));
             language::IS_CHINESE
                 .scope(is_chinese, handler.handle(&request))

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_known_language_by_weight_applies() {
+    fn highest_weighted_known_language_wins() {
         let headers = [
             "zh-CN,zh;q=0.9,en;q=0.8",
             "fr, ZH-tw;q=0.5",
@@ -91,8 +91,8 @@ mod tests {
     }
 
     #[test]
-    fn translations_keep_their_values_and_leave_users_text_alone() {
-        let places = |text: &str| {
+    fn translations_keep_placeholders_and_user_text() {
+        let placeholders = |text: &str| {
             let names = text
                 .split('{')
                 .skip(1)
@@ -108,7 +108,7 @@ mod tests {
         };
 
         CHINESE.iter().for_each(|(english, chinese)| {
-            assert_eq!(places(english), places(chinese), "{english}")
+            assert_eq!(placeholders(english), placeholders(chinese), "{english}")
         });
 
         IS_CHINESE.sync_scope(true, || {

@@ -73,7 +73,7 @@ pub(crate) async fn query_if_known<Q: TypedQuery>(
 }
 
 /// Reads a list that a module returns in pages.
-async fn list<T, Q: TypedQuery<Response = Vec<T>>>(
+async fn read_all_pages<T, Q: TypedQuery<Response = Vec<T>>>(
     rpc: &WsClient,
     page_from: fn(u32) -> Q,
     id: fn(&T) -> u32,
@@ -105,14 +105,14 @@ pub(crate) fn grouped(units: u64, decimals: u8) -> String {
     };
     let whole: String = whole.chars().enumerate().flat_map(digit).collect();
 
-    let kept = fraction
+    let fraction_digits = fraction
         .trim_end_matches('0')
         .len()
         .max(fraction.len().min(2));
-    if kept == 0 {
+    if fraction_digits == 0 {
         whole
     } else {
-        format!("{whole}.{}", &fraction[..kept])
+        format!("{whole}.{}", &fraction[..fraction_digits])
     }
 }
 
@@ -130,19 +130,19 @@ pub(crate) fn short(text: &str) -> String {
 
 impl Names {
     pub(crate) async fn load(rpc: &WsClient, now_ms: u64) -> Result<Self> {
-        let assets = list(
+        let assets = read_all_pages(
             rpc,
             |from| queries::Assets { from }.decoded_as(),
             |asset: &Asset| asset.id.0,
         )
         .await?;
-        let members = list(
+        let members = read_all_pages(
             rpc,
             |from| queries::Members { from },
             |member: &Member| member.id,
         )
         .await?;
-        let programs = list(
+        let programs = read_all_pages(
             rpc,
             |from| queries::Programs { from },
             |program: &Program| program.asset.0,
@@ -193,7 +193,7 @@ impl Names {
     }
 
     /// Returns an asset's symbol, or else its id, as in paths and forms.
-    pub(crate) fn key(&self, asset: AssetId) -> String {
+    pub(crate) fn symbol_or_id(&self, asset: AssetId) -> String {
         self.assets
             .get(&asset)
             .and_then(|asset| asset.symbol.clone())
@@ -235,17 +235,18 @@ impl Names {
             (council(), "the council"),
             (wmall::foundation(), "the foundation"),
         ];
-        let own = shared
+        let shared_name = shared
             .into_iter()
             .find(|(id, _)| id == account)
             .map(|(_, name)| name);
-        own.or(account_name(account))
+        shared_name
+            .or(account_name(account))
             .map(crate::language::word)
             .or(self.members.get(account).map(|member| member.name.as_str()))
     }
 
     /// Returns a name, or else a shortened address.
-    pub(crate) fn who(&self, account: &AccountId) -> String {
+    pub(crate) fn name_or_address(&self, account: &AccountId) -> String {
         self.name(account)
             .map_or_else(|| short(&account.address()), Into::into)
     }

@@ -9,30 +9,30 @@ use wmall_ledger::encode;
 use wmall_mail::challenge;
 use wmall_runtime::random;
 
-pub(crate) fn secret() -> String {
+pub(crate) fn random_token() -> String {
     Hex(random::bytes()).to_string()
 }
 
 /// Compares two secrets in constant time.
-pub(crate) fn is_same(one: &str, other: &str) -> bool {
+pub(crate) fn secrets_match(one: &str, other: &str) -> bool {
     blake3::hash(one.as_bytes()) == blake3::hash(other.as_bytes())
 }
 
 pub(crate) fn new_challenge(url: &str) -> String {
-    challenge(url, &secret())
+    challenge(url, &random_token())
 }
 
 /// Authenticates the values of cookies.
-pub(crate) struct Seal([u8; 32]);
+pub(crate) struct CookieSigner([u8; 32]);
 
-impl Seal {
+impl CookieSigner {
     pub(crate) fn new() -> Self {
         Self(random::bytes())
     }
 
     /// Returns a signed cookie value that carries `text` and is valid for `purpose` until
     /// `until_ms`.
-    pub(crate) fn close(&self, purpose: &str, text: &str, until_ms: u64) -> String {
+    pub(crate) fn sign(&self, purpose: &str, text: &str, until_ms: u64) -> String {
         format!(
             "{until_ms}~{}~{text}",
             blake3::keyed_hash(&self.0, &encode(&(purpose, text, until_ms)))
@@ -40,12 +40,17 @@ impl Seal {
     }
 
     /// Returns a cookie's text if the cookie was signed for `purpose` and has not expired.
-    pub(crate) fn open<'a>(&self, purpose: &str, cookie: &'a str, now_ms: u64) -> Option<&'a str> {
+    pub(crate) fn verify<'a>(
+        &self,
+        purpose: &str,
+        cookie: &'a str,
+        now_ms: u64,
+    ) -> Option<&'a str> {
         let [until, _, text] = Vec::from_iter(cookie.splitn(3, '~'))[..] else {
             return None;
         };
         let until_ms = until.parse().ok().filter(|until| now_ms < *until)?;
-        is_same(&self.close(purpose, text, until_ms), cookie).then_some(text)
+        secrets_match(&self.sign(purpose, text, until_ms), cookie).then_some(text)
     }
 }
 
@@ -58,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_response_holds_for_one_challenge_site_and_account() {
+    fn response_is_bound_to_challenge_site_and_account() {
         let key = KeyFile::of_seed([1; 32]);
         let challenge = new_challenge("https://a.example");
         let (url, response) = sign_challenge(&challenge, &key, &key.account()).unwrap();
@@ -79,14 +84,17 @@ mod tests {
     }
 
     #[test]
-    fn a_cookie_holds_for_one_purpose_process_and_time() {
-        let seal = Seal::new();
-        let cookie = seal.close("session", "a~b", 10);
-        assert_eq!(seal.open("session", &cookie, 9), Some("a~b"));
-        assert_eq!(seal.open("session", &cookie, 10), None);
-        assert_eq!(seal.open("challenge", &cookie, 9), None);
-        assert_eq!(seal.open("session", &cookie.replace("a~b", "a~c"), 9), None);
-        assert_eq!(seal.open("session", &format!("9{cookie}"), 11), None);
-        assert_eq!(Seal::new().open("session", &cookie, 9), None);
+    fn cookie_is_bound_to_purpose_process_and_expiry() {
+        let seal = CookieSigner::new();
+        let cookie = seal.sign("session", "a~b", 10);
+        assert_eq!(seal.verify("session", &cookie, 9), Some("a~b"));
+        assert_eq!(seal.verify("session", &cookie, 10), None);
+        assert_eq!(seal.verify("challenge", &cookie, 9), None);
+        assert_eq!(
+            seal.verify("session", &cookie.replace("a~b", "a~c"), 9),
+            None
+        );
+        assert_eq!(seal.verify("session", &format!("9{cookie}"), 11), None);
+        assert_eq!(CookieSigner::new().verify("session", &cookie, 9), None);
     }
 }

@@ -26,10 +26,10 @@ use crate::cells::account_path;
 use crate::error::{Result, denied, unavailable};
 use crate::language::{tr, word};
 use crate::names::{self, Names, short};
-use crate::together::{Models, WAIT};
+use crate::together::{FIRST_MODEL_WAIT, RecommendationCache};
 
 /// The time between two polls of all validators.
-const POLL: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// How long the connected validator may take to report its status before the connection is
 /// replaced.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -46,7 +46,7 @@ pub(crate) struct Site {
     pub(crate) store: Option<Client>,
     /// In a wallet, the URL of the explorer that hosts the wallet's mailbox.
     pub(crate) service: OnceLock<ServiceUrl>,
-    models: Models,
+    models: RecommendationCache,
     rpc: Mutex<Option<Arc<WsClient>>>,
     /// The names, the height at which they were read, and the earliest time to read them again.
     names: tokio::sync::Mutex<Option<(Arc<Names>, u64, Instant)>>,
@@ -66,7 +66,7 @@ impl Site {
             chain: chain.into(),
             store,
             service: OnceLock::new(),
-            models: Models::default(),
+            models: RecommendationCache::default(),
             rpc: Mutex::default(),
             names: Default::default(),
             statuses: Mutex::default(),
@@ -84,9 +84,10 @@ impl Site {
     /// explorer, because a buyer's RPC token cannot read a shop's orders.
     pub(crate) async fn bought_together(&self, product: &Product) -> Vec<u32> {
         let Some(service) = self.service.get() else {
-            return self.models.with(&self.chain, product).await;
+            return self.models.suggestions_for(&self.chain, product).await;
         };
-        let found = tokio::time::timeout(2 * WAIT, service.bought_together(product.id)).await;
+        let found =
+            tokio::time::timeout(2 * FIRST_MODEL_WAIT, service.bought_together(product.id)).await;
         found.into_iter().flatten().flatten().take(12).collect()
     }
 
@@ -105,7 +106,7 @@ impl Site {
             *lock(&self.statuses) = all
                 .map(|(address, status)| (address.to_string(), status.ok()))
                 .collect();
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -128,25 +129,25 @@ impl Site {
             .unwrap_or(0)
     }
 
-    pub(crate) fn sent(&self, height: u64) {
+    pub(crate) fn record_sent_height(&self, height: u64) {
         self.sent_height.fetch_max(height, Ordering::Relaxed);
     }
 
     /// Returns the shared connection, after replacing it if its validator is unresponsive or lags.
     pub(crate) async fn connection(&self) -> Result<(Arc<WsClient>, StatusView)> {
-        let wanted = self
+        let min_height = self
             .chain_height()
             .max(self.sent_height.load(Ordering::Relaxed));
         let known = lock(&self.rpc).clone();
         if let Some(rpc) = known
             && let Ok(Ok(status)) = tokio::time::timeout(STATUS_TIMEOUT, rpc.status()).await
             && !status.is_behind()
-            && status.final_height >= wanted
+            && status.final_height >= min_height
         {
             return Ok((rpc, status));
         }
 
-        let rpc = Arc::new(self.chain.any_indexed(wanted).await?);
+        let rpc = Arc::new(self.chain.any_indexed(min_height).await?);
         *lock(&self.rpc) = Some(rpc.clone());
         let status = rpc.status().await?;
         Ok((rpc, status))
@@ -244,7 +245,10 @@ impl Visit<'_> {
             _ if self.viewer.may_see(Audience::Account(*account)) => {
                 cell.link(account_path(account))
             }
-            Some(program) => cell.link(format!("/assets/{}", self.names.key(program.asset))),
+            Some(program) => cell.link(format!(
+                "/assets/{}",
+                self.names.symbol_or_id(program.asset)
+            )),
             None => cell,
         }
     }
@@ -349,11 +353,12 @@ impl Visit<'_> {
         Frame {
             pages,
             has_search: true,
-            user: self
-                .viewer
-                .accounts
-                .first()
-                .map(|own| (format!("{}{role}", self.names.who(own)), account_path(own))),
+            user: self.viewer.accounts.first().map(|own| {
+                (
+                    format!("{}{role}", self.names.name_or_address(own)),
+                    account_path(own),
+                )
+            }),
             banner,
             footer: tr!(
                 "Chain {} as {} reports it. Filters and charts use UTC days. To check a proof file offline, run: wmall chain verify --proof FILE.",

@@ -12,19 +12,19 @@ use wmall_data::{BoughtTogether, Insights};
 use wmall_ledger::AccountId;
 
 /// A page waits this long for a shop's first model.
-pub(crate) const WAIT: Duration = Duration::from_secs(1);
-const MIN_AGE: Duration = Duration::from_secs(5);
+pub(crate) const FIRST_MODEL_WAIT: Duration = Duration::from_secs(1);
+const MIN_RETRAIN_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_SHOPS: usize = 64;
-const SHOWN: usize = 6;
+const MAX_SUGGESTIONS: usize = 6;
 
 /// Each shop's model, and when it is due to be replaced.
 #[derive(Clone, Default)]
-pub(crate) struct Models(Arc<Mutex<BTreeMap<AccountId, Model>>>);
+pub(crate) struct RecommendationCache(Arc<Mutex<BTreeMap<AccountId, Model>>>);
 
 /// The suggested product ids for each product id, and the time when retraining is due.
 type Model = (Arc<HashMap<u32, Vec<u32>>>, Instant);
 
-impl Models {
+impl RecommendationCache {
     fn get(&self, merchant: &AccountId) -> Option<Model> {
         self.0
             .lock()
@@ -35,12 +35,12 @@ impl Models {
 
     /// Retrains a shop's model, and schedules the next run so that training for one shop takes at
     /// most 1% of the time. After a failure, the previous model is kept.
-    async fn learn(&self, chain: &ChainClient, merchant: AccountId) {
+    async fn retrain(&self, chain: &ChainClient, merchant: AccountId) {
         let started = Instant::now();
         let read = Insights { chain, merchant }.purchases().await;
         let learn = || {
             read.ok()
-                .map(|found| Arc::new(BoughtTogether::new(found.result).lists(SHOWN)))
+                .map(|found| Arc::new(BoughtTogether::new(found.result).lists(MAX_SUGGESTIONS)))
         };
         let learnt = wmall_tasks::blocking(learn).await.ok().flatten();
         let model = learnt
@@ -58,32 +58,39 @@ impl Models {
         }
         all.insert(
             merchant,
-            (model, started + MIN_AGE.max(started.elapsed() * 100)),
+            (
+                model,
+                started + MIN_RETRAIN_INTERVAL.max(started.elapsed() * 100),
+            ),
         );
     }
 
     /// Returns the ids of products that are often bought with `product`. Starts retraining if it is
     /// due and no other shop's model is being trained.
-    pub(crate) async fn with(&self, chain: &Arc<ChainClient>, product: &Product) -> Vec<u32> {
+    pub(crate) async fn suggestions_for(
+        &self,
+        chain: &Arc<ChainClient>,
+        product: &Product,
+    ) -> Vec<u32> {
         static LEARNER: Semaphore = Semaphore::const_new(1);
         let merchant = product.merchant;
         let known = self.get(&merchant);
 
         if known.as_ref().is_none_or(|(_, due)| *due <= Instant::now())
-            && let Ok(turn) = LEARNER.try_acquire()
+            && let Ok(permit) = LEARNER.try_acquire()
         {
             let this = self.clone();
             let chain = chain.clone();
             let task = wmall_tasks::spawn(async move {
-                this.learn(&chain, merchant).await;
-                drop(turn);
+                this.retrain(&chain, merchant).await;
+                drop(permit);
             });
             drop(
                 tokio::time::timeout(
                     if known.is_some() {
                         Duration::ZERO
                     } else {
-                        WAIT
+                        FIRST_MODEL_WAIT
                     },
                     task,
                 )

@@ -22,7 +22,7 @@ pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
                 unit,
             } => format!("{} {unit}", grouped(*units, *decimals)),
             Part::Share(bps) => percent((*bps).into()),
-            Part::Account(account) => names.who(account),
+            Part::Account(account) => names.name_or_address(account),
             Part::Asset(asset) => names.assets.get(asset)?.symbol.clone()?,
             Part::Time(ms) => show_time(*ms) + " UTC",
             Part::Phrase(phrase) => message(phrase).render(&mut style(names)),

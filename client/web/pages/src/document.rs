@@ -128,7 +128,7 @@ impl Block {
         }
     }
 
-    fn add_to(&self, all: &mut Map<String, Value>) {
+    fn add_to_json(&self, all: &mut Map<String, Value>) {
         match self {
             Self::Figures(facts) | Self::Facts(facts) => {
                 all.extend(
@@ -355,7 +355,7 @@ impl Document {
             .iter()
             .flat_map(|section| &section.blocks)
             .chain(&self.data)
-            .for_each(|block| block.add_to(&mut all));
+            .for_each(|block| block.add_to_json(&mut all));
         Value::Object(all)
     }
 }
@@ -365,7 +365,7 @@ mod tests {
     use crate::*;
 
     #[test]
-    fn a_document_escapes_every_text_and_has_the_same_values_as_json() {
+    fn document_escapes_html_but_not_json() {
         let evil = "\"><script>x</script>";
         let cell = || Cell::text(evil).link(evil);
         let fields = [

@@ -57,10 +57,10 @@ fn round_up(max: f64) -> f64 {
         .max(if max > 0.0 { 0.0 } else { 2.0 })
 }
 
-fn number(value: f64) -> String {
+fn format_number(value: f64) -> String {
     match value {
-        1e9.. => format!("{} billion", number(value / 1e9)),
-        1e6.. => format!("{} million", number(value / 1e6)),
+        1e9.. => format!("{} billion", format_number(value / 1e9)),
+        1e6.. => format!("{} million", format_number(value / 1e6)),
         _ => {
             let decimals = if value > 0.0 {
                 (2.0 - value.log10().floor()).clamp(0.0, 9.0) as usize
@@ -119,7 +119,11 @@ impl Plot {
         let top = round_up(values().fold(0.0, f64::max));
 
         let describe = |(name, points): &(&str, Vec<(u64, f64)>)| match points.last() {
-            Some((_, last)) => format!("{name}: latest value {} {}", number(*last), self.unit),
+            Some((_, last)) => format!(
+                "{name}: latest value {} {}",
+                format_number(*last),
+                self.unit
+            ),
             None => format!("{name}: no values"),
         };
 
@@ -135,7 +139,10 @@ impl Plot {
         render(&Drawing {
             plot: self,
             summary: Vec::from_iter(self.series.iter().map(describe)).join("; "),
-            ticks: [format!("{} {}", number(top), self.unit), number(top / 2.0)],
+            ticks: [
+                format!("{} {}", format_number(top), self.unit),
+                format_number(top / 2.0),
+            ],
             ends: [end(from), end(until.saturating_sub(1))],
             paths: self
                 .series

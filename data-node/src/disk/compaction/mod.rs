@@ -23,12 +23,14 @@ use wmall_kv::StoreError;
 use wmall_proto::UploadId;
 use wmall_proto::feed::PoolChunk;
 
-use self::policy::{DEAD_RATIO_DEFAULT, Sealed, Unprofitable, min_dead_ratio, pick_segment};
-use super::bad_piece::must_stay;
+use self::policy::{
+    DEAD_RATIO_DEFAULT, SealedSegment, UnprofitableSegments, min_dead_ratio, pick_segment,
+};
+use super::bad_piece::must_keep;
 use super::index::{IndexEntry, IndexReader, PieceState};
-use super::index_writer::{IndexOp, Move};
+use super::index_writer::{IndexOp, PieceMove};
 use super::piece::{
-    Entry, KIND_COPY, KIND_STAMP, KIND_TOMBSTONE, PieceHeader, Tombstone, header_length,
+    JournalEntry, KIND_COPY, KIND_STAMP, KIND_TOMBSTONE, PieceHeader, Tombstone, header_length,
 };
 use super::stats::DiskStats;
 
@@ -44,7 +46,7 @@ const BAD_PIECE_RETRY_DELAY: Duration = Duration::from_secs(600);
 /// Time after which a full disk accepts puts again on trial, since space may have been freed externally.
 const FULL_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Index entries read per page when searching for the pieces in a damaged region.
-const PAGE: usize = 4096;
+const INDEX_PAGE_SIZE: usize = 4096;
 /// Size of a tombstone record in a segment, in bytes.
 const TOMBSTONE_BYTES: u64 = 96;
 /// Interval between checks for segments to compact.
@@ -55,18 +57,18 @@ pub(super) struct Compactor {
     pub(super) journal: Arc<Journal>,
     pub(super) reader: IndexReader,
     pub(super) stats: Arc<DiskStats>,
-    pub(super) work: mpsc::Sender<IndexOp>,
+    pub(super) index_ops: mpsc::Sender<IndexOp>,
     /// Ballast file, deleted to free space for copies when the file system itself is full.
     pub(super) ballast: wmall_runtime::ballast::Ballast,
     pub(super) name: String,
     /// Bytes available for segments, excluding the compaction reserve.
-    pub(super) room: u64,
+    pub(super) usable_bytes: u64,
     /// Segments with too little garbage.
-    pub(super) unprofitable: Unprofitable,
+    pub(super) unprofitable: UnprofitableSegments,
     /// Segments that could not be compacted, each with the time of its next attempt.
-    pub(super) given_up: Vec<(u64, Instant)>,
+    pub(super) postponed: Vec<(u64, Instant)>,
     /// Segment to compact next regardless of policy, because it keeps too many tombstones alive.
-    pub(super) first: Option<u64>,
+    pub(super) forced_next: Option<u64>,
 }
 
 /// Reason why a segment was not compacted.
@@ -97,7 +99,7 @@ pub(super) enum SkipReason {
 }
 
 /// A live record that must be copied out of a segment before the segment is deleted.
-pub(super) enum Carried {
+pub(super) enum LiveRecord {
     Piece(PieceHeader, Position, u32),
     Stamp(PieceHeader),
     Tombstone(Tombstone),
@@ -106,16 +108,16 @@ pub(super) enum Carried {
 impl Compactor {
     /// Runs until the other end of `stop` is dropped.
     pub(super) fn run(mut self, stop: &mpsc::Receiver<()>) {
-        let mut looked = Instant::now();
+        let mut last_full_check = Instant::now();
         while let Err(mpsc::RecvTimeoutError::Timeout) = stop.recv_timeout(CHECK_INTERVAL) {
-            self.given_up.retain(|(_, until)| Instant::now() < *until);
+            self.postponed.retain(|(_, until)| Instant::now() < *until);
 
             if self.ballast.relieve() {
-                looked = Instant::now();
+                last_full_check = Instant::now();
                 self.stats.set_full(true);
             }
-            if looked.elapsed() >= FULL_RETRY_DELAY {
-                looked = Instant::now();
+            if last_full_check.elapsed() >= FULL_RETRY_DELAY {
+                last_full_check = Instant::now();
                 self.stats.set_full(false);
             }
 
@@ -143,10 +145,10 @@ impl Compactor {
                 }
                 Err(SkipReason::Closing) => return ControlFlow::Break(()),
                 // This segment has to wait for the oldest one, which cannot be compacted right now.
-                Err(SkipReason::OldestFirst(oldest)) if self.is_given_up(oldest) => {
-                    self.given_up.push((segment, Instant::now() + RETRY_DELAY));
+                Err(SkipReason::OldestFirst(oldest)) if self.is_postponed(oldest) => {
+                    self.postponed.push((segment, Instant::now() + RETRY_DELAY));
                 }
-                Err(SkipReason::OldestFirst(oldest)) => self.first = Some(oldest),
+                Err(SkipReason::OldestFirst(oldest)) => self.forced_next = Some(oldest),
                 Err(SkipReason::Unprofitable(garbage)) => {
                     self.unprofitable.record(victim, self.oldest(), garbage)
                 }
@@ -161,7 +163,7 @@ impl Compactor {
                     } else {
                         RETRY_DELAY
                     };
-                    self.given_up.push((segment, Instant::now() + pause));
+                    self.postponed.push((segment, Instant::now() + pause));
                 }
             }
         }
@@ -170,7 +172,7 @@ impl Compactor {
     }
 
     /// Picks the next segment to compact, with the minimum garbage ratio that it must have.
-    fn pick_segment(&mut self) -> Option<(Sealed, f64)> {
+    fn pick_segment(&mut self) -> Option<(SealedSegment, f64)> {
         if self.stats.failed() || self.journal.fenced().is_some() {
             return None;
         }
@@ -178,37 +180,40 @@ impl Compactor {
         let mut segments = self.journal.segments();
         let newest = segments.pop()?;
         let live = self.stats.live_bytes();
-        let of = |number: u64| live.get(&number).copied().unwrap_or(0);
+        let live_bytes_of = |number: u64| live.get(&number).copied().unwrap_or(0);
         let sealed = |&number: &u64| {
             let size = self.journal.segment_bytes(number).unwrap_or(0);
-            Sealed {
+            SealedSegment {
                 number,
                 size,
-                live_bytes: of(number),
+                live_bytes: live_bytes_of(number),
             }
         };
-        let segments: Vec<Sealed> = segments.iter().map(sealed).collect();
+        let segments: Vec<SealedSegment> = segments.iter().map(sealed).collect();
 
-        if let Some(first) = self.first.take() {
+        if let Some(first) = self.forced_next.take() {
             return segments
                 .iter()
                 .find(|s| s.number == first)
                 .map(|s| (*s, 0.0));
         }
 
-        let used = segments.iter().map(|s| s.size).sum::<u64>() + of(newest);
-        let least = min_dead_ratio(used as f64 / self.room.max(1) as f64, self.stats.full());
-        let candidates: Vec<Sealed> = segments
+        let used = segments.iter().map(|s| s.size).sum::<u64>() + live_bytes_of(newest);
+        let least = min_dead_ratio(
+            used as f64 / self.usable_bytes.max(1) as f64,
+            self.stats.full(),
+        );
+        let candidates: Vec<SealedSegment> = segments
             .into_iter()
-            .filter(|s| !self.is_given_up(s.number))
+            .filter(|s| !self.is_postponed(s.number))
             .collect();
         let oldest = self.oldest();
         pick_segment(&candidates, oldest, &mut self.unprofitable, least)
             .map(|segment| (segment, least))
     }
 
-    fn is_given_up(&self, segment: u64) -> bool {
-        self.given_up.iter().any(|(given, _)| *given == segment)
+    fn is_postponed(&self, segment: u64) -> bool {
+        self.postponed.iter().any(|(given, _)| *given == segment)
     }
 
     fn oldest(&self) -> u64 {
@@ -228,29 +233,32 @@ impl Compactor {
         let (mut carried, garbage) = self.live_records(segment)?;
         // Copy pieces first: if a bad piece aborts the compaction, no stamps or tombstones have been written
         // needlessly.
-        carried.sort_by_key(|carried| !matches!(carried, Carried::Piece(..)));
+        carried.sort_by_key(|carried| !matches!(carried, LiveRecord::Piece(..)));
 
         let oldest = self.oldest();
-        let stones = carried
+        let tombstones = carried
             .iter()
-            .filter(|c| matches!(c, Carried::Tombstone(_)))
+            .filter(|c| matches!(c, LiveRecord::Tombstone(_)))
             .count() as u64;
         let size = self.journal.segment_bytes(segment).unwrap_or(u64::MAX) as f64;
-        let garbage = garbage as f64 / size;
-        let stones = (stones * TOMBSTONE_BYTES) as f64 / size;
+        let garbage_ratio = garbage as f64 / size;
+        let tombstone_ratio = (tombstones * TOMBSTONE_BYTES) as f64 / size;
 
         // Compact the oldest segment just to drop tombstones only if that frees much of this segment.
-        if segment != oldest && stones > 0.25 && garbage + stones >= least.max(DEAD_RATIO_DEFAULT) {
+        if segment != oldest
+            && tombstone_ratio > 0.25
+            && garbage_ratio + tombstone_ratio >= least.max(DEAD_RATIO_DEFAULT)
+        {
             return Err(SkipReason::OldestFirst(oldest));
         }
-        if garbage < least && !carried.is_empty() {
-            return Err(SkipReason::Unprofitable(garbage));
+        if garbage_ratio < least && !carried.is_empty() {
+            return Err(SkipReason::Unprofitable(garbage_ratio));
         }
 
         if self.stats.full() {
             // Only the compaction reserve is left, and it is regained only if the whole segment can be
             // deleted. Verify before copying.
-            self.check(&carried)?;
+            self.verify_pieces(&carried)?;
         }
 
         let mut rest = carried.as_slice();
@@ -258,7 +266,7 @@ impl Compactor {
             let batch;
             (batch, rest) = rest.split_at(batch_length(rest));
             let started = Instant::now();
-            self.carry(batch)?;
+            self.copy_batch(batch)?;
 
             let pause = if self.stats.full() {
                 Duration::ZERO
@@ -277,9 +285,9 @@ impl Compactor {
     }
 
     /// Reads and verifies all pieces that are to be copied, and reports the bad ones.
-    fn check(&self, carried: &[Carried]) -> Result<(), SkipReason> {
+    fn verify_pieces(&self, carried: &[LiveRecord]) -> Result<(), SkipReason> {
         for carried in carried {
-            if let Carried::Piece(header, position, length) = carried
+            if let LiveRecord::Piece(header, position, length) = carried
                 && self
                     .read(header, *position, *length)
                     .map_err(SkipReason::Piece)?
@@ -292,7 +300,7 @@ impl Compactor {
     }
 
     /// Returns the records of a segment that must be copied, and the size of its garbage in bytes.
-    pub(super) fn live_records(&self, segment: u64) -> Result<(Vec<Carried>, u64), SkipReason> {
+    pub(super) fn live_records(&self, segment: u64) -> Result<(Vec<LiveRecord>, u64), SkipReason> {
         let mut carried = Vec::new();
         let mut garbage = 0;
         let mut gaps = Vec::new();
@@ -300,10 +308,10 @@ impl Compactor {
         let mut failed = None;
 
         let visit = |found: wmall_journal::Found<'_>| {
-            let Some(entry) = Entry::decode(found.kind, found.meta) else {
+            let Some(entry) = JournalEntry::decode(found.kind, found.meta) else {
                 return Err("unknown".into());
             };
-            match self.if_live(&entry, found.position, found.payload_length, oldest) {
+            match self.live_record(&entry, found.position, found.payload_length, oldest) {
                 Ok(Some(live)) => carried.push(live),
                 Ok(None) => {
                     garbage +=
@@ -334,7 +342,7 @@ impl Compactor {
             let in_gap = |at: &Position| {
                 at.segment == segment && gaps.iter().any(|gap| gap.contains(&at.offset))
             };
-            self.pieces_at(in_gap, &mut carried)?;
+            self.recover_from_index(in_gap, &mut carried)?;
         }
         Ok((carried, garbage))
     }
@@ -345,26 +353,26 @@ impl Compactor {
     ///
     /// The index lacks only the upload id. A synthetic id that starts at the retention timestamp retains the
     /// piece equally long.
-    fn pieces_at(
+    fn recover_from_index(
         &self,
-        there: impl Fn(&Position) -> bool,
-        carried: &mut Vec<Carried>,
+        is_damaged: impl Fn(&Position) -> bool,
+        carried: &mut Vec<LiveRecord>,
     ) -> Result<(), StoreError> {
         let mut after = None;
         loop {
-            let page = self.reader.pieces(after.as_ref(), PAGE)?;
+            let page = self.reader.pieces(after.as_ref(), INDEX_PAGE_SIZE)?;
             for key in &page {
                 let Some(IndexEntry {
-                    located,
+                    location: located,
                     held_until_ms,
-                }) = self.reader.held(key)?
+                }) = self.reader.entry(key)?
                 else {
                     continue;
                 };
 
-                let is_there = there(&located.position);
+                let is_in_damage = is_damaged(&located.position);
                 let is_held = held_until_ms >= self.stats.fenced_before_ms();
-                if located.state == PieceState::Trash || !(is_there || is_held) {
+                if located.state == PieceState::Trash || !(is_in_damage || is_held) {
                     continue;
                 }
 
@@ -376,15 +384,15 @@ impl Compactor {
                     row_version: located.row_version,
                     shard: located.shard,
                 };
-                carried.push(match is_there {
-                    true => Carried::Piece(header, located.position, located.length),
+                carried.push(match is_in_damage {
+                    true => LiveRecord::Piece(header, located.position, located.length),
                     // The stamp may also exist elsewhere in the journal; a duplicate is harmless.
-                    false => Carried::Stamp(header),
+                    false => LiveRecord::Stamp(header),
                 });
             }
 
             after = page.last().copied();
-            if page.len() < PAGE {
+            if page.len() < INDEX_PAGE_SIZE {
                 return Ok(());
             }
         }
@@ -398,95 +406,99 @@ impl Compactor {
     }
 
     /// Returns the record to write in place of `entry`, or `None` if `entry` is garbage.
-    fn if_live(
+    fn live_record(
         &self,
-        entry: &Entry,
+        entry: &JournalEntry,
         position: Position,
         length: u32,
         oldest: u64,
-    ) -> Result<Option<Carried>, StoreError> {
-        let held = |header: &PieceHeader| self.reader.held(&header.key());
+    ) -> Result<Option<LiveRecord>, StoreError> {
+        let held = |header: &PieceHeader| self.reader.entry(&header.key());
         Ok(match entry {
-            Entry::Piece(header) | Entry::Copy(header) => {
-                let Some(held) = held(header)?.filter(|h| h.located.state != PieceState::Trash)
+            JournalEntry::Piece(header) | JournalEntry::Copy(header) => {
+                let Some(held) = held(header)?.filter(|h| h.location.state != PieceState::Trash)
                 else {
                     return Ok(None);
                 };
 
-                if held.located.position == position {
-                    return Ok(Some(Carried::Piece(*header, position, length)));
+                if held.location.position == position {
+                    return Ok(Some(LiveRecord::Piece(*header, position, length)));
                 }
                 // A newer record replaced this piece, but this record's upload may still commit.
-                self.marks(&held, header).then_some(Carried::Stamp(*header))
+                self.preserves_retention(&held, header)
+                    .then_some(LiveRecord::Stamp(*header))
             }
-            Entry::Stamp(header) => {
-                let marks = held(header)?.is_some_and(|held| self.marks(&held, header));
-                marks.then_some(Carried::Stamp(*header))
+            JournalEntry::Stamp(header) => {
+                let is_needed =
+                    held(header)?.is_some_and(|held| self.preserves_retention(&held, header));
+                is_needed.then_some(LiveRecord::Stamp(*header))
             }
-            Entry::Tombstone(tombstone) => {
+            JournalEntry::Tombstone(tombstone) => {
                 // If the piece was stored again, the newer record wins on every replay. Otherwise the
                 // tombstone is needed as long as an older segment may hold the piece.
                 let absent = self.reader.get(&tombstone.key)?.is_none();
                 let needed =
                     absent && oldest < position.segment && oldest <= tombstone.up_to.segment;
-                needed.then_some(Carried::Tombstone(*tombstone))
+                needed.then_some(LiveRecord::Tombstone(*tombstone))
             }
         })
     }
 
     /// Returns whether a record is needed to restore the piece's unexpired retention timestamp on replay. A
     /// record newer than that timestamp counts too: it is about to be indexed.
-    fn marks(&self, held: &IndexEntry, header: &PieceHeader) -> bool {
+    fn preserves_retention(&self, held: &IndexEntry, header: &PieceHeader) -> bool {
         let started = header.upload.started_ms();
         started >= held.held_until_ms.max(self.stats.fenced_before_ms())
     }
 
     /// Copies a batch of live records to the end of the journal, and points the index at the
     /// copies.
-    pub(super) fn carry(&self, batch: &[Carried]) -> Result<(), SkipReason> {
+    pub(super) fn copy_batch(&self, batch: &[LiveRecord]) -> Result<(), SkipReason> {
         let pieces: Vec<(PoolChunk, Position)> = batch
             .iter()
             .filter_map(|c| match c {
-                Carried::Piece(header, position, _) => Some((header.key(), *position)),
+                LiveRecord::Piece(header, position, _) => Some((header.key(), *position)),
                 _ => None,
             })
             .collect();
 
         let (sender, answers) = mpsc::channel();
         self.send(IndexOp::BeginMoves(pieces, sender))?;
-        let mut still = answers.recv().map_err(|_| SkipReason::Closing)?.into_iter();
+        let mut still_in_place = answers.recv().map_err(|_| SkipReason::Closing)?.into_iter();
 
         let mut records = Vec::new();
         let mut moves = Vec::new();
-        let mut io_fault = None;
+        let mut failure = None;
         for carried in batch {
             match carried {
-                Carried::Piece(header, position, length) => {
-                    if !still.next().unwrap_or(false) {
+                LiveRecord::Piece(header, position, length) => {
+                    if !still_in_place.next().unwrap_or(false) {
                         // The piece was replaced or deleted meanwhile. Preserve its retention timestamp if
                         // that is still needed.
-                        let held = self.reader.held(&header.key());
-                        match held.map(|held| held.is_some_and(|held| self.marks(&held, header))) {
+                        let held = self.reader.entry(&header.key());
+                        match held.map(|held| {
+                            held.is_some_and(|held| self.preserves_retention(&held, header))
+                        }) {
                             Ok(true) => records.push((None, stamp(header))),
                             Ok(false) => {}
-                            Err(error) => io_fault = Some(error.into()),
+                            Err(error) => failure = Some(error.into()),
                         }
                         continue;
                     }
 
-                    moves.push(Move {
+                    moves.push(PieceMove {
                         key: header.key(),
                         from: *position,
                         to: None,
                     });
                     match self.read(header, *position, *length) {
                         Ok(Some(record)) => records.push((Some(moves.len() - 1), record)),
-                        Ok(None) => io_fault = self.report(header, *position).err().or(io_fault),
-                        Err(error) => io_fault = Some(SkipReason::Piece(error)),
+                        Ok(None) => failure = self.report(header, *position).err().or(failure),
+                        Err(error) => failure = Some(SkipReason::Piece(error)),
                     }
                 }
-                Carried::Stamp(header) => records.push((None, stamp(header))),
-                Carried::Tombstone(tombstone) => {
+                LiveRecord::Stamp(header) => records.push((None, stamp(header))),
+                LiveRecord::Tombstone(tombstone) => {
                     let meta = tombstone.encode();
                     records.push((
                         None,
@@ -500,7 +512,7 @@ impl Compactor {
             }
         }
 
-        let outcome = match io_fault {
+        let outcome = match failure {
             Some(io_fault) => Err(io_fault),
             None => self.append(records, &mut moves),
         };
@@ -516,9 +528,9 @@ impl Compactor {
     fn append(
         &self,
         records: Vec<(Option<usize>, Record)>,
-        moves: &mut [Move],
+        moves: &mut [PieceMove],
     ) -> Result<(), SkipReason> {
-        let (of, mut records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+        let (move_indexes, mut records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
         if records.is_empty() {
             return Ok(());
         }
@@ -528,8 +540,8 @@ impl Compactor {
             positions = self.append_once(std::mem::take(&mut records));
         }
 
-        for (of, position) in of.into_iter().zip(positions?) {
-            if let Some(i) = of {
+        for (move_index, position) in move_indexes.into_iter().zip(positions?) {
+            if let Some(i) = move_index {
                 moves[i].to = Some(position);
             }
         }
@@ -604,14 +616,17 @@ impl Compactor {
 
         let held = self
             .reader
-            .held(&header.key())?
-            .filter(|held| held.located.position == position);
+            .entry(&header.key())?
+            .filter(|held| held.location.position == position);
         // The piece has already been replaced.
-        let Some(IndexEntry { located, .. }) = held else {
+        let Some(IndexEntry {
+            location: located, ..
+        }) = held
+        else {
             return Ok(());
         };
 
-        if must_stay(&located, &self.reader, &self.stats)? {
+        if must_keep(&located, &self.reader, &self.stats)? {
             self.stats.add_corrupt(header.key());
             return Err(SkipReason::Bad);
         }
@@ -635,7 +650,7 @@ impl Compactor {
     }
 
     fn send(&self, work: IndexOp) -> Result<(), SkipReason> {
-        self.work.send(work).map_err(|_| SkipReason::Closing)
+        self.index_ops.send(work).map_err(|_| SkipReason::Closing)
     }
 }
 
@@ -648,11 +663,11 @@ fn stamp(header: &PieceHeader) -> Record {
 }
 
 /// Returns how many of the leading records in `carried` form the next batch; at least one.
-fn batch_length(carried: &[Carried]) -> usize {
+fn batch_length(carried: &[LiveRecord]) -> usize {
     let mut bytes = 0;
-    let fits = |c: &&Carried| {
+    let fits = |c: &&LiveRecord| {
         bytes += match c {
-            Carried::Piece(_, _, length) => u64::from(*length),
+            LiveRecord::Piece(_, _, length) => u64::from(*length),
             _ => 64,
         };
         bytes <= BATCH_BYTES

@@ -25,7 +25,7 @@ const DEAD_RATIO_WHEN_FULL: f64 = 0.05;
 
 /// A segment that no longer receives appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::disk) struct Sealed {
+pub(in crate::disk) struct SealedSegment {
     pub(in crate::disk) number: u64,
     /// Size of the segment file, in bytes.
     pub(in crate::disk) size: u64,
@@ -33,38 +33,39 @@ pub(in crate::disk) struct Sealed {
     pub(in crate::disk) live_bytes: u64,
 }
 
-impl Sealed {
-    fn dead(&self) -> f64 {
+impl SealedSegment {
+    fn dead_ratio(&self) -> f64 {
         1.0 - self.live_bytes as f64 / self.size.max(1) as f64
     }
 }
 
 /// Returns the minimum dead ratio at which a segment is worth compacting, given the disk's fill ratio.
 pub(in crate::disk) fn min_dead_ratio(fill: f64, full: bool) -> f64 {
-    const ALARM: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
+    const WARNING_FILL_RATIO: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
     if full {
         return DEAD_RATIO_WHEN_FULL;
     }
 
-    let way = ((fill - LOW_FILL_RATIO) / (ALARM - LOW_FILL_RATIO)).clamp(0.0, 1.0);
-    DEAD_RATIO_DEFAULT + (DEAD_RATIO_AT_WARNING - DEAD_RATIO_DEFAULT) * way
+    let progress =
+        ((fill - LOW_FILL_RATIO) / (WARNING_FILL_RATIO - LOW_FILL_RATIO)).clamp(0.0, 1.0);
+    DEAD_RATIO_DEFAULT + (DEAD_RATIO_AT_WARNING - DEAD_RATIO_DEFAULT) * progress
 }
 
 /// Segments found to have too little garbage. Maps each to its live bytes, the oldest segment (which
 /// determines the tombstones that are still needed) and its garbage ratio at that time.
 #[derive(Debug, Default)]
-pub(in crate::disk) struct Unprofitable(BTreeMap<u64, (u64, u64, f64)>);
+pub(in crate::disk) struct UnprofitableSegments(BTreeMap<u64, (u64, u64, f64)>);
 
-impl Unprofitable {
+impl UnprofitableSegments {
     /// Records the garbage ratio that was measured for `segment`.
-    pub(in crate::disk) fn record(&mut self, segment: Sealed, oldest: u64, garbage: f64) {
+    pub(in crate::disk) fn record(&mut self, segment: SealedSegment, oldest: u64, garbage: f64) {
         self.0
             .insert(segment.number, (segment.live_bytes, oldest, garbage));
     }
 
     /// Returns whether an earlier measurement of `segment` still applies and found too little
     /// garbage.
-    fn rules_out(&self, segment: &Sealed, oldest: u64, least: f64) -> bool {
+    fn rules_out(&self, segment: &SealedSegment, oldest: u64, least: f64) -> bool {
         self.0
             .get(&segment.number)
             .is_some_and(|(live_bytes, old, garbage)| {
@@ -72,7 +73,7 @@ impl Unprofitable {
             })
     }
 
-    fn forget_all_but(&mut self, segments: &[Sealed]) {
+    fn forget_all_but(&mut self, segments: &[SealedSegment]) {
         self.0
             .retain(|number, _| segments.iter().any(|s| s.number == *number));
     }
@@ -81,16 +82,20 @@ impl Unprofitable {
 /// Returns the segment with the highest dead ratio, if that ratio is at least `least`. The oldest segment
 /// wins a tie.
 pub(in crate::disk) fn pick_segment(
-    segments: &[Sealed],
+    segments: &[SealedSegment],
     oldest: u64,
-    unprofitable: &mut Unprofitable,
+    unprofitable: &mut UnprofitableSegments,
     least: f64,
-) -> Option<Sealed> {
+) -> Option<SealedSegment> {
     unprofitable.forget_all_but(segments);
     segments
         .iter()
-        .filter(|s| s.dead() >= least && !unprofitable.rules_out(s, oldest, least))
-        .max_by(|a, b| a.dead().total_cmp(&b.dead()).then(b.number.cmp(&a.number)))
+        .filter(|s| s.dead_ratio() >= least && !unprofitable.rules_out(s, oldest, least))
+        .max_by(|a, b| {
+            a.dead_ratio()
+                .total_cmp(&b.dead_ratio())
+                .then(b.number.cmp(&a.number))
+        })
         .copied()
 }
 
@@ -98,8 +103,8 @@ pub(in crate::disk) fn pick_segment(
 mod tests {
     use super::*;
 
-    fn sealed(number: u64, live_bytes: u64) -> Sealed {
-        Sealed {
+    fn sealed(number: u64, live_bytes: u64) -> SealedSegment {
+        SealedSegment {
             number,
             size: 100,
             live_bytes,
@@ -107,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fuller_the_disk_the_less_must_be_dead() {
+    fn min_dead_ratio_drops_as_disk_fills() {
         let rounded = |fill, full| (min_dead_ratio(fill, full) * 1000.0).round() / 1000.0;
         let at = [0.0, 0.5, 0.55, 0.6, 0.7, 0.95, 1.2];
         assert_eq!(
@@ -118,23 +123,24 @@ mod tests {
     }
 
     #[test]
-    fn the_deadest_goes_first_and_of_equals_the_oldest() {
+    fn highest_dead_ratio_wins_then_oldest_segment() {
         let segments = [sealed(3, 60), sealed(4, 10), sealed(7, 10), sealed(8, 100)];
         let next = |least| {
-            pick_segment(&segments, 3, &mut Unprofitable::default(), least).map(|s| s.number)
+            pick_segment(&segments, 3, &mut UnprofitableSegments::default(), least)
+                .map(|s| s.number)
         };
 
         assert_eq!(next(0.5), Some(4));
         assert_eq!(next(0.95), None);
         assert_eq!(
-            pick_segment(&[], 0, &mut Unprofitable::default(), 0.0),
+            pick_segment(&[], 0, &mut UnprofitableSegments::default(), 0.0),
             None
         );
     }
 
     #[test]
-    fn what_has_too_little_garbage_is_looked_at_again_only_when_something_changed() {
-        let mut unprofitable = Unprofitable::default();
+    fn unprofitable_segment_is_skipped_until_a_change() {
+        let mut unprofitable = UnprofitableSegments::default();
         let segments = [sealed(3, 85), sealed(4, 100)];
         assert_eq!(
             pick_segment(&segments, 3, &mut unprofitable, 0.1),

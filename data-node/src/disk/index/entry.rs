@@ -65,7 +65,7 @@ impl PieceLocation {
 /// A piece's location and retention timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IndexEntry {
-    pub(crate) located: PieceLocation,
+    pub(crate) location: PieceLocation,
     /// Retention timestamp: the latest start of any upload that got a receipt for the piece, in milliseconds
     /// since the Unix epoch. The piece is kept until the upload fence passes it.
     pub(crate) held_until_ms: u64,

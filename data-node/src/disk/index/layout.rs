@@ -66,8 +66,8 @@ pub(super) fn decode_pair(bytes: &[u8]) -> Option<(u64, u64)> {
 /// precede the retention timestamp.
 const IS_SHARD: u8 = 0x80;
 
-pub(super) fn encode_held(held: &IndexEntry) -> Vec<u8> {
-    let located = &held.located;
+pub(super) fn encode_entry(held: &IndexEntry) -> Vec<u8> {
+    let located = &held.location;
     let mut out = encode_pair(located.position.segment, located.position.offset);
     out.extend_from_slice(&located.length.to_le_bytes());
     out.push(located.slot);
@@ -87,14 +87,14 @@ pub(super) fn encode_held(held: &IndexEntry) -> Vec<u8> {
     out
 }
 
-pub(super) fn decode_held(bytes: &[u8]) -> Option<IndexEntry> {
+pub(super) fn decode_entry(bytes: &[u8]) -> Option<IndexEntry> {
     let (segment, offset) = decode_pair(bytes.get(..16)?)?;
-    let (&[a, b, c, d, slot, flags], mut mark) = bytes.get(16..)?.split_first_chunk::<6>()?;
+    let (&[a, b, c, d, slot, flags], mut tail) = bytes.get(16..)?.split_first_chunk::<6>()?;
 
     let mut shard = None;
     let mut row_version = 0;
     if flags & IS_SHARD != 0 {
-        let (digest, rest) = mark.split_first_chunk::<32>()?;
+        let (digest, rest) = tail.split_first_chunk::<32>()?;
         let (length, rest) = rest.split_first_chunk::<4>()?;
         let (version, rest) = rest.split_first_chunk::<8>()?;
         row_version = u64::from_le_bytes(*version);
@@ -102,7 +102,7 @@ pub(super) fn decode_held(bytes: &[u8]) -> Option<IndexEntry> {
             digest: *digest,
             chunk_length: u32::from_le_bytes(*length),
         });
-        mark = rest;
+        tail = rest;
     }
 
     let state = match flags & !IS_SHARD {
@@ -112,11 +112,11 @@ pub(super) fn decode_held(bytes: &[u8]) -> Option<IndexEntry> {
         _ => return None,
     };
 
-    let held_until_ms = u64::from_le_bytes(mark.try_into().ok()?);
+    let held_until_ms = u64::from_le_bytes(tail.try_into().ok()?);
     let length = u32::from_le_bytes([a, b, c, d]);
     let position = Position { segment, offset };
     Some(IndexEntry {
-        located: PieceLocation {
+        location: PieceLocation {
             position,
             length,
             slot,

@@ -7,7 +7,7 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 
 use super::layout::{
-    FEED_KEY, LOSS_KEY, PIECES, STAGED, TRASH, decode_held, decode_pair, kind_key, parse_key,
+    FEED_KEY, LOSS_KEY, PIECES, STAGED, TRASH, decode_entry, decode_pair, kind_key, parse_key,
     piece_key,
 };
 use super::{IndexEntry, PieceLocation, PieceState};
@@ -18,11 +18,11 @@ pub(crate) struct IndexReader(pub(super) Arc<dyn Store>);
 
 impl IndexReader {
     /// Returns a piece's entry in any state, including trash.
-    pub(crate) fn held(&self, key: &PoolChunk) -> Result<Option<IndexEntry>, StoreError> {
+    pub(crate) fn entry(&self, key: &PoolChunk) -> Result<Option<IndexEntry>, StoreError> {
         let Some(bytes) = self.0.get(&piece_key(key))? else {
             return Ok(None);
         };
-        decode_held(&bytes)
+        decode_entry(&bytes)
             .map(Some)
             .ok_or_else(|| StoreError("an index entry is damaged".into()))
     }
@@ -30,8 +30,8 @@ impl IndexReader {
     /// Returns a piece's location, unless the piece is absent or trash.
     pub(crate) fn get(&self, key: &PoolChunk) -> Result<Option<PieceLocation>, StoreError> {
         Ok(self
-            .held(key)?
-            .map(|h| h.located)
+            .entry(key)?
+            .map(|h| h.location)
             .filter(|l| l.state != PieceState::Trash))
     }
 

@@ -18,16 +18,16 @@ impl Index {
         position: Position,
         length: u32,
     ) -> Result<(), StoreError> {
-        let mark = header.upload.started_ms();
-        let held = self.held(batch, &header.key())?;
+        let retention_ms = header.upload.started_ms();
+        let held = self.entry(batch, &header.key())?;
         let held = held.map(|held| IndexEntry {
-            held_until_ms: held.held_until_ms.max(mark),
+            held_until_ms: held.held_until_ms.max(retention_ms),
             ..held
         });
 
         match held {
             Some(held)
-                if held.located.position >= position || held.located.is_later_than(header) =>
+                if held.location.position >= position || held.location.is_later_than(header) =>
             {
                 self.put(batch, &header.key(), held);
                 Ok(())
@@ -51,9 +51,9 @@ impl Index {
         position: Position,
         length: u32,
     ) -> Result<(), StoreError> {
-        let trash = held.located.state == PieceState::Trash;
+        let trash = held.location.state == PieceState::Trash;
         if !trash {
-            self.discount(&held.located);
+            self.subtract_from_counts(&held.location);
         }
 
         let PieceHeader {
@@ -62,17 +62,17 @@ impl Index {
             row_version,
             ..
         } = *header;
-        held.located = PieceLocation {
+        held.location = PieceLocation {
             position,
             length,
             slot,
             shard,
             row_version,
-            state: held.located.state,
+            state: held.location.state,
         };
 
         if !trash {
-            self.count(&held.located);
+            self.add_to_counts(&held.location);
         }
         self.put(batch, &header.key(), held);
         Ok(())

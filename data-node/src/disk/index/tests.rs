@@ -41,26 +41,26 @@ fn change<T>(index: &mut Index, f: impl FnOnce(&mut Index, &mut IndexBatch) -> T
 
 fn insert(index: &mut Index, n: u8, at_ms: u64, position: Position) {
     change(index, |i, b| {
-        i.enter(b, &Entry::Piece(header(n, at_ms)), position, 10)
+        i.index_record(b, &JournalEntry::Piece(header(n, at_ms)), position, 10)
     })
     .unwrap();
 }
 
 fn open() -> (tempfile::TempDir, Index) {
-    let folder = tempfile::tempdir().unwrap();
-    let (index, from) = Index::open(&folder.path().join("index")).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let (index, from) = Index::open(&directory.path().join("index")).unwrap();
     assert_eq!(from, None);
-    (folder, index)
+    (directory, index)
 }
 
 #[test]
-fn pieces_are_counted_once_and_keep_what_holds_them() {
-    let (folder, mut index) = open();
+fn rewritten_piece_counts_once_and_keeps_its_state() {
+    let (directory, mut index) = open();
     insert(&mut index, 3, 5, at(1, 64));
     insert(&mut index, 3, 6, at(1, 128));
     assert_eq!(
         index.counts,
-        Counts {
+        PieceCounts {
             pieces: 1,
             bytes: 10
         }
@@ -77,9 +77,9 @@ fn pieces_are_counted_once_and_keep_what_holds_them() {
     });
 
     insert(&mut index, 3, 7, at(2, 256));
-    let held = index.reader().held(&key(3)).unwrap().unwrap();
+    let held = index.reader().entry(&key(3)).unwrap().unwrap();
     assert_eq!(
-        (held.located.state, held.located.position),
+        (held.location.state, held.location.position),
         (PieceState::Live, at(2, 256))
     );
     assert_eq!(held.held_until_ms, 7);
@@ -91,7 +91,7 @@ fn pieces_are_counted_once_and_keep_what_holds_them() {
 
     index.reader().flush();
     drop(index);
-    let (index, from) = Index::open(&folder.path().join("index")).unwrap();
+    let (index, from) = Index::open(&directory.path().join("index")).unwrap();
     assert_eq!(from, Some(at(2, 256)));
     assert_eq!(
         (index.counts.pieces, index.reader().feed().unwrap()),
@@ -104,14 +104,28 @@ fn pieces_are_counted_once_and_keep_what_holds_them() {
 }
 
 #[test]
-fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_deleted() {
+fn piece_is_kept_until_fence_passes_its_retention() {
     let (_folder, mut index) = open();
     insert(&mut index, 1, 5, at(1, 64));
     assert!(change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap());
 
     // A newer upload of the same bytes raises the retention timestamp; an older one does not lower it.
-    assert!(change(&mut index, |i, b| i.promise(b, &header(1, 9), at(1, 90))).unwrap());
-    assert!(change(&mut index, |i, b| i.promise(b, &header(1, 4), at(1, 91))).unwrap());
+    assert!(
+        change(&mut index, |i, b| i.extend_retention(
+            b,
+            &header(1, 9),
+            at(1, 90)
+        ))
+        .unwrap()
+    );
+    assert!(
+        change(&mut index, |i, b| i.extend_retention(
+            b,
+            &header(1, 4),
+            at(1, 91)
+        ))
+        .unwrap()
+    );
     let release = |index: &mut Index| change(index, |i, b| i.release(b, &key(1))).unwrap();
     assert_eq!(release(&mut index), None);
     assert_eq!(
@@ -138,9 +152,17 @@ fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_del
         "trash is not seen"
     );
     assert_eq!(index.reader().trash(10).unwrap(), [key(1)]);
-    assert_eq!((index.counts, index.live_bytes[&1]), (Counts::default(), 0));
+    assert_eq!(
+        (index.counts, index.live_bytes[&1]),
+        (PieceCounts::default(), 0)
+    );
     assert!(
-        !change(&mut index, |i, b| i.promise(b, &header(1, 11), at(1, 92))).unwrap(),
+        !change(&mut index, |i, b| i.extend_retention(
+            b,
+            &header(1, 11),
+            at(1, 92)
+        ))
+        .unwrap(),
         "nor promised"
     );
     assert!(
@@ -156,37 +178,61 @@ fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_del
         at(1, 200)
     );
     change(&mut index, |i, b| i.apply_tombstone(b, &key(1), at(1, 200))).unwrap();
-    assert_eq!(index.reader().held(&key(1)).unwrap(), None);
-    assert_eq!((index.counts, index.live_bytes[&1]), (Counts::default(), 0));
+    assert_eq!(index.reader().entry(&key(1)).unwrap(), None);
+    assert_eq!(
+        (index.counts, index.live_bytes[&1]),
+        (PieceCounts::default(), 0)
+    );
 }
 
 #[test]
-fn a_piece_that_replaces_a_rotten_one_is_held_as_long() {
+fn replacement_of_corrupt_piece_inherits_retention() {
     let (_folder, mut index) = open();
     insert(&mut index, 1, 50, at(1, 64));
 
-    let held = index.reader().held(&key(1)).unwrap().unwrap();
+    let held = index.reader().entry(&key(1)).unwrap().unwrap();
     change(&mut index, |i, b| i.discard(b, &key(1), held)).unwrap();
     insert(&mut index, 1, 5, at(1, 200));
     assert_eq!(
-        index.reader().held(&key(1)).unwrap().unwrap().held_until_ms,
+        index
+            .reader()
+            .entry(&key(1))
+            .unwrap()
+            .unwrap()
+            .held_until_ms,
         50
     );
 }
 
 #[test]
-fn a_moved_piece_is_where_it_was_moved_to_and_dead_where_it_was() {
+fn move_updates_position_and_live_bytes() {
     let (_folder, mut index) = open();
     insert(&mut index, 1, 5, at(1, 64));
     change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap();
 
-    assert!(change(&mut index, |i, b| i.moved(b, &key(1), at(1, 64), at(4, 64))).unwrap());
-    assert!(!change(&mut index, |i, b| i.moved(b, &key(1), at(1, 64), at(5, 64))).unwrap());
-    let held = index.reader().held(&key(1)).unwrap().unwrap();
+    assert!(
+        change(&mut index, |i, b| i.record_move(
+            b,
+            &key(1),
+            at(1, 64),
+            at(4, 64)
+        ))
+        .unwrap()
+    );
+    assert!(
+        !change(&mut index, |i, b| i.record_move(
+            b,
+            &key(1),
+            at(1, 64),
+            at(5, 64)
+        ))
+        .unwrap()
+    );
+    let held = index.reader().entry(&key(1)).unwrap().unwrap();
     assert_eq!(
         (
-            held.located.position,
-            held.located.state,
+            held.location.position,
+            held.location.state,
             held.held_until_ms
         ),
         (at(4, 64), PieceState::Live, 5)
@@ -194,14 +240,14 @@ fn a_moved_piece_is_where_it_was_moved_to_and_dead_where_it_was() {
     assert_eq!((index.live_bytes[&1], index.counts.pieces), (0, 1));
 
     // On replay, a copy changes only the position, and an older copy changes nothing.
-    let copy = Entry::Copy(header(1, 5));
-    change(&mut index, |i, b| i.enter(b, &copy, at(6, 64), 10)).unwrap();
-    change(&mut index, |i, b| i.enter(b, &copy, at(5, 64), 10)).unwrap();
-    let held = index.reader().held(&key(1)).unwrap().unwrap();
+    let copy = JournalEntry::Copy(header(1, 5));
+    change(&mut index, |i, b| i.index_record(b, &copy, at(6, 64), 10)).unwrap();
+    change(&mut index, |i, b| i.index_record(b, &copy, at(5, 64), 10)).unwrap();
+    let held = index.reader().entry(&key(1)).unwrap().unwrap();
     assert_eq!(
         (
-            held.located.position,
-            held.located.state,
+            held.location.position,
+            held.location.state,
             held.held_until_ms
         ),
         (at(6, 64), PieceState::Live, 5)
@@ -214,52 +260,72 @@ fn stamp_that_precedes_its_moved_piece_survives_a_rebuild() {
     let (_folder, mut index) = open();
     // The stamp in segment 7 is for a piece that compaction has since moved from segment 3 to segment 9.
     change(&mut index, |i, b| {
-        i.enter(b, &Entry::Stamp(header(1, 50)), at(7, 64), 0)
+        i.index_record(b, &JournalEntry::Stamp(header(1, 50)), at(7, 64), 0)
     })
     .unwrap();
 
     // A tombstone for an earlier record of the piece follows the stamp.
     change(&mut index, |i, b| i.apply_tombstone(b, &key(1), at(2, 64))).unwrap();
     change(&mut index, |i, b| {
-        i.enter(b, &Entry::Copy(header(1, 5)), at(9, 64), 10)
+        i.index_record(b, &JournalEntry::Copy(header(1, 5)), at(9, 64), 10)
     })
     .unwrap();
 
-    index.replayed();
+    index.finish_replay();
     assert_eq!(
-        index.reader().held(&key(1)).unwrap().unwrap().held_until_ms,
+        index
+            .reader()
+            .entry(&key(1))
+            .unwrap()
+            .unwrap()
+            .held_until_ms,
         50
     );
 
     // After replay, a stamp for an absent piece has no effect.
-    assert!(!change(&mut index, |i, b| i.promise(b, &header(2, 90), at(9, 99))).unwrap());
+    assert!(
+        !change(&mut index, |i, b| i.extend_retention(
+            b,
+            &header(2, 90),
+            at(9, 99)
+        ))
+        .unwrap()
+    );
     insert(&mut index, 2, 70, at(9, 128));
     assert_eq!(
-        index.reader().held(&key(2)).unwrap().unwrap().held_until_ms,
+        index
+            .reader()
+            .entry(&key(2))
+            .unwrap()
+            .unwrap()
+            .held_until_ms,
         70
     );
 }
 
 /// A piece was put again while compaction copied its earlier record, which has since been deleted.
 #[test]
-fn a_copy_keeps_the_mark_of_what_it_was_copied_from() {
+fn copy_keeps_retention_of_its_original() {
     let (_folder, mut index) = open();
     insert(&mut index, 1, 20, at(5, 64));
     change(&mut index, |i, b| {
-        i.enter(b, &Entry::Copy(header(1, 30)), at(6, 64), 10)
+        i.index_record(b, &JournalEntry::Copy(header(1, 30)), at(6, 64), 10)
     })
     .unwrap();
     change(&mut index, |i, b| {
-        i.enter(b, &Entry::Copy(header(1, 25)), at(4, 64), 10)
+        i.index_record(b, &JournalEntry::Copy(header(1, 25)), at(4, 64), 10)
     })
     .unwrap();
 
-    let held = index.reader().held(&key(1)).unwrap().unwrap();
-    assert_eq!((held.located.position, held.held_until_ms), (at(6, 64), 30));
+    let held = index.reader().entry(&key(1)).unwrap().unwrap();
+    assert_eq!(
+        (held.location.position, held.held_until_ms),
+        (at(6, 64), 30)
+    );
 }
 
 #[test]
-fn a_damaged_entry_is_an_error() {
+fn truncated_entry_does_not_decode() {
     let shard = Some(wmall_proto::chunk::Shard {
         digest: [9; 32],
         chunk_length: 77,
@@ -275,14 +341,14 @@ fn a_damaged_entry_is_an_error() {
             state,
         };
         let held = IndexEntry {
-            located,
+            location: located,
             held_until_ms: 77,
         };
 
-        let bytes = encode_held(&held);
-        assert_eq!(decode_held(&bytes), Some(held));
-        assert_eq!(decode_held(&bytes[..bytes.len() - 1]), None);
-        assert_eq!(decode_held(&bytes[..10]), None);
+        let bytes = encode_entry(&held);
+        assert_eq!(decode_entry(&bytes), Some(held));
+        assert_eq!(decode_entry(&bytes[..bytes.len() - 1]), None);
+        assert_eq!(decode_entry(&bytes[..10]), None);
     }
 }
 
@@ -301,7 +367,9 @@ fn late_write_with_old_row_version_does_not_replace_a_shard() {
     let (_folder, mut index) = open();
     let mut enter = |header: PieceHeader, offset: u64| {
         change(&mut index, |index, batch| {
-            index.piece(batch, &header, at(1, offset), 10).unwrap()
+            index
+                .index_piece(batch, &header, at(1, offset), 10)
+                .unwrap()
         })
     };
 
@@ -316,7 +384,7 @@ fn late_write_with_old_row_version_does_not_replace_a_shard() {
 }
 
 #[test]
-fn a_scan_of_staged_pieces_stops_at_the_end_of_each_range() {
+fn staged_scan_stops_at_end_of_each_range() {
     let (_directory, mut index) = open();
     (1..=4).for_each(|n| insert(&mut index, n, 5, at(1, 64 * u64::from(n))));
     change(&mut index, |i, b| i.mark_committed(b, &key(2)).unwrap());

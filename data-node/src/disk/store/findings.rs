@@ -9,24 +9,24 @@ use super::{DiskStore, IndexOp};
 
 impl DiskStore {
     /// Returns whether a loss of unidentified data is waiting to be reported.
-    pub(crate) fn lost(&self) -> bool {
+    pub(crate) fn has_unreported_loss(&self) -> bool {
         self.stats.lost()
     }
 
     /// Clears the data loss flag, once the loss has been reported to the metadata nodes.
     pub(crate) fn loss_reported(&self) {
-        let _ = self.work.send(IndexOp::LossReported);
+        let _ = self.index_ops.send(IndexOp::LossReported);
     }
 
     /// Queues a report that a requested piece is missing, although the cluster map assigns it to this disk.
     /// The metadata nodes check whether the chunk is committed at all.
-    pub(crate) fn lacks(&self, key: PoolChunk, asked_by: &NodeName) {
-        self.stats.add_asked(key, asked_by);
+    pub(crate) fn report_missing(&self, key: PoolChunk, asked_by: &NodeName) {
+        self.stats.add_requested(key, asked_by);
     }
 
     /// Removes and returns the missing pieces that callers have requested since the last call.
-    pub(crate) fn take_asked(&self) -> Vec<PoolChunk> {
-        self.stats.take_asked()
+    pub(crate) fn take_requested(&self) -> Vec<PoolChunk> {
+        self.stats.take_requested()
     }
 
     /// Removes and returns up to `limit` pieces that were found corrupt or missing.

@@ -11,7 +11,7 @@ use crate::disk::index::{PieceLocation, PieceState};
 impl DiskStore {
     /// Returns a piece's location, or `None` if the disk does not hold it.
     pub(crate) fn locate(&self, key: &PoolChunk) -> Result<Option<PieceLocation>, RpcError> {
-        self.indexed(self.reader.get(key))
+        self.fail_on_index_error(self.reader.get(key))
             .map_err(RpcError::internal)
     }
 
@@ -64,13 +64,14 @@ impl DiskStore {
         let mut live = Vec::new();
         let mut after = None;
         loop {
-            let page =
-                self.indexed(
-                    self.reader
-                        .pieces_between(pool, range, after.as_ref(), PAGE),
-                )?;
+            let page = self.fail_on_index_error(self.reader.pieces_between(
+                pool,
+                range,
+                after.as_ref(),
+                PAGE,
+            ))?;
             for key in &page {
-                let located = self.indexed(self.reader.get(key))?;
+                let located = self.fail_on_index_error(self.reader.get(key))?;
                 if located.is_some_and(|l| l.state == PieceState::Live && l.fits(slot)) {
                     live.push(key.chunk);
                 }
@@ -102,7 +103,7 @@ impl DiskStore {
         let started = std::time::Instant::now();
         let mut page = Vec::new();
         loop {
-            let (keys, next) = self.indexed(self.reader.staged(
+            let (keys, next) = self.fail_on_index_error(self.reader.staged(
                 after.as_ref(),
                 limit - page.len(),
                 depth,
@@ -121,6 +122,6 @@ impl DiskStore {
         after: Option<&PoolChunk>,
         limit: usize,
     ) -> Result<Vec<PoolChunk>, StoreError> {
-        self.indexed(self.reader.pieces(after, limit))
+        self.fail_on_index_error(self.reader.pieces(after, limit))
     }
 }

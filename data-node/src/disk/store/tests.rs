@@ -19,17 +19,17 @@ use crate::disk::PieceState;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
-fn config(folder: &std::path::Path) -> DiskConfig {
+fn config(directory: &std::path::Path) -> DiskConfig {
     DiskConfig {
         name: "d1".parse().unwrap(),
-        path: folder.to_path_buf(),
+        path: directory.to_path_buf(),
         max_bytes: 256 << 20,
         weight: 100,
     }
 }
 
-fn open(folder: &std::path::Path) -> Arc<DiskStore> {
-    let disk = DiskStore::open(&config(folder), CLUSTER).unwrap();
+fn open(directory: &std::path::Path) -> Arc<DiskStore> {
+    let disk = DiskStore::open(&config(directory), CLUSTER).unwrap();
     disk.set_id(DiskId(4));
     Arc::new(disk)
 }
@@ -83,7 +83,7 @@ fn content_of(disk: &DiskStore, content: &[u8]) -> Vec<u8> {
 fn wait_idle(disk: &DiskStore) {
     for _ in 0..3 {
         let (sender, receiver) = mpsc::channel();
-        disk.work.send(IndexOp::Barrier(sender)).unwrap();
+        disk.index_ops.send(IndexOp::Barrier(sender)).unwrap();
         receiver.recv().unwrap();
         // A tombstone's completion comes back through the journal.
         let _ = disk.journal.append_and_wait(Vec::new());
@@ -102,12 +102,12 @@ fn fenced(before_ms: u64) -> FeedItem {
 }
 
 #[tokio::test]
-async fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
+async fn index_ahead_of_journal_is_rebuilt() {
     for has_other_damage in [false, true] {
-        let folder = tempfile::tempdir().unwrap();
-        Superblock::format(folder.path()).unwrap();
-        put(&open(folder.path()), b"first").await;
-        let segment = folder
+        let directory = tempfile::tempdir().unwrap();
+        Superblock::format(directory.path()).unwrap();
+        put(&open(directory.path()), b"first").await;
+        let segment = directory
             .path()
             .join("segments")
             .read_dir()
@@ -118,13 +118,13 @@ async fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
             .path();
         let earlier = std::fs::read(&segment).unwrap();
 
-        put(&open(folder.path()), b"second").await;
+        put(&open(directory.path()), b"second").await;
         std::fs::write(segment, earlier).unwrap();
         if has_other_damage {
-            std::fs::write(folder.path().join("segments/retired"), b"damaged").unwrap();
+            std::fs::write(directory.path().join("segments/retired"), b"damaged").unwrap();
         }
 
-        let disk = open(folder.path());
+        let disk = open(directory.path());
         assert_eq!(
             (disk.usage().pieces, disk.reader.lost().unwrap()),
             (1, true)
@@ -133,10 +133,10 @@ async fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
 }
 
 #[tokio::test]
-async fn a_piece_outlives_its_index() {
-    let folder = tempfile::tempdir().unwrap();
-    Superblock::format(folder.path()).unwrap();
-    let disk = open(folder.path());
+async fn pieces_survive_loss_of_index() {
+    let directory = tempfile::tempdir().unwrap();
+    Superblock::format(directory.path()).unwrap();
+    let disk = open(directory.path());
     let contents: Vec<Vec<u8>> = (0..50u8).map(|i| vec![i; 1000 + usize::from(i)]).collect();
 
     for content in &contents {
@@ -150,9 +150,9 @@ async fn a_piece_outlives_its_index() {
     // All pieces are recovered from the journal, with or without the index.
     for wipe in [false, true] {
         if wipe {
-            std::fs::remove_dir_all(folder.path().join("index")).unwrap();
+            std::fs::remove_dir_all(directory.path().join("index")).unwrap();
         }
-        let disk = open(folder.path());
+        let disk = open(directory.path());
         assert_eq!(disk.usage().pieces, 50, "wiped: {wipe}");
         for content in &contents {
             assert_eq!(&content_of(&disk, content), content);
@@ -162,16 +162,16 @@ async fn a_piece_outlives_its_index() {
 }
 
 #[tokio::test]
-async fn a_rotten_piece_is_seen() {
-    let folder = tempfile::tempdir().unwrap();
-    Superblock::format(folder.path()).unwrap();
-    let disk = open(folder.path());
+async fn corrupt_piece_is_detected() {
+    let directory = tempfile::tempdir().unwrap();
+    Superblock::format(directory.path()).unwrap();
+    let disk = open(directory.path());
     let content = vec![5u8; 5000];
     put(&disk, &content).await;
     let located = disk.locate(&key(&content)).unwrap().unwrap();
     assert_eq!(disk.check(&key(&content)).unwrap(), PieceCheck::Good);
 
-    let path = folder.path().join("segments/0000000000.seg");
+    let path = directory.path().join("segments/0000000000.seg");
     let mut bytes = std::fs::read(&path).unwrap();
     let at = located.payload_offset() as usize + 4000;
     bytes[at] ^= 1;
@@ -186,10 +186,10 @@ async fn a_rotten_piece_is_seen() {
 }
 
 #[tokio::test]
-async fn a_full_disk_says_so_reads_on_and_deletes_its_way_out() {
-    let folder = tempfile::tempdir().unwrap();
-    Superblock::format(folder.path()).unwrap();
-    let mut small = config(folder.path());
+async fn full_disk_serves_reads_and_recovers_by_deletion() {
+    let directory = tempfile::tempdir().unwrap();
+    Superblock::format(directory.path()).unwrap();
+    let mut small = config(directory.path());
     // Space for two segments, each with two 12 MiB pieces, plus the compaction reserve.
     small.max_bytes = 100 << 20;
     let disk = DiskStore::open(&small, CLUSTER).unwrap();
@@ -209,7 +209,7 @@ async fn a_full_disk_says_so_reads_on_and_deletes_its_way_out() {
     let mut items: Vec<FeedItem> = contents.iter().map(|c| committed(c)).collect();
     items.push(fenced(2));
     items.extend(contents[1..].iter().map(|c| FeedItem::Deleted(key(c))));
-    disk.follow(items, Some((7, 0)));
+    disk.apply_feed(items, Some((7, 0)));
 
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
     while disk.usage().full {
@@ -227,17 +227,17 @@ async fn a_full_disk_says_so_reads_on_and_deletes_its_way_out() {
 }
 
 #[test]
-fn a_second_process_and_a_foreign_folder_are_refused() {
-    let folder = tempfile::tempdir().unwrap();
+fn locked_and_foreign_directories_are_rejected() {
+    let directory = tempfile::tempdir().unwrap();
     assert!(matches!(
-        DiskStore::open(&config(folder.path()), CLUSTER),
+        DiskStore::open(&config(directory.path()), CLUSTER),
         Err(DiskError::Format(FormatError::NotFormatted(_)))
     ));
 
-    Superblock::format(folder.path()).unwrap();
-    let _first = open(folder.path());
+    Superblock::format(directory.path()).unwrap();
+    let _first = open(directory.path());
     assert!(matches!(
-        DiskStore::open(&config(folder.path()), CLUSTER),
+        DiskStore::open(&config(directory.path()), CLUSTER),
         Err(DiskError::Folder(FolderError::Locked(_)))
     ));
 
@@ -250,10 +250,10 @@ fn a_second_process_and_a_foreign_folder_are_refused() {
 }
 
 #[tokio::test]
-async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
-    let folder = tempfile::tempdir().unwrap();
-    Superblock::format(folder.path()).unwrap();
-    let disk = open(folder.path());
+async fn deletion_persists_but_spares_retained_pieces() {
+    let directory = tempfile::tempdir().unwrap();
+    Superblock::format(directory.path()).unwrap();
+    let disk = open(directory.path());
     let gone = vec![1u8; 3000];
     let claimed = vec![2u8; 3000];
     let again = vec![3u8; 3000];
@@ -268,7 +268,7 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
     let mut items: Vec<FeedItem> = all.iter().map(|c| committed(c)).collect();
     items.push(fenced(2));
     items.extend(all.iter().map(|c| FeedItem::Deleted(key(c))));
-    disk.follow(items, Some((10, 0)));
+    disk.apply_feed(items, Some((10, 0)));
     wait_idle(&disk);
 
     assert_eq!(
@@ -289,14 +289,14 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
 
     for wipe in [false, true] {
         if wipe {
-            std::fs::remove_dir_all(folder.path().join("index")).unwrap();
+            std::fs::remove_dir_all(directory.path().join("index")).unwrap();
         }
-        check(&open(folder.path()));
+        check(&open(directory.path()));
     }
 
     // The fence passes the uncommitted uploads, so their receipts no longer retain the pieces.
-    let disk = open(folder.path());
-    disk.follow(vec![FeedItem::Fenced { before_ms: 7 }], Some((11, 0)));
+    let disk = open(directory.path());
+    disk.apply_feed(vec![FeedItem::Fenced { before_ms: 7 }], Some((11, 0)));
     wait_idle(&disk);
     assert_eq!(
         disk.usage().pieces,
@@ -317,23 +317,23 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
 
 /// A piece is deleted and put again while compaction is moving its first record.
 #[tokio::test]
-async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_the_first() {
+async fn piece_rewritten_during_move_survives_tombstone() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
     let content = bytes(1);
     try_put(&store, &content, 1).await.unwrap();
-    store.follow(vec![committed(&content), fenced(2)], Some((5, 0)));
+    store.apply_feed(vec![committed(&content), fenced(2)], Some((5, 0)));
     wait_idle(&store);
 
     let from = store.locate(&key(&content)).unwrap().unwrap().position;
     let (sender, answers) = mpsc::channel();
     store
-        .work
+        .index_ops
         .send(IndexOp::BeginMoves(vec![(key(&content), from)], sender))
         .unwrap();
     assert_eq!(answers.recv().unwrap(), [true]);
 
-    store.follow(vec![FeedItem::Deleted(key(&content))], Some((6, 0)));
+    store.apply_feed(vec![FeedItem::Deleted(key(&content))], Some((6, 0)));
     try_put(&store, &content, 20).await.unwrap();
 
     let copy = Record {
@@ -350,13 +350,13 @@ async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_th
         .copied();
 
     let (sender, ended) = mpsc::channel();
-    let done = super::super::index_writer::Move {
+    let done = super::super::index_writer::PieceMove {
         key: key(&content),
         from,
         to,
     };
     store
-        .work
+        .index_ops
         .send(IndexOp::EndMoves(vec![done], sender))
         .unwrap();
     ended.recv().unwrap();
@@ -374,15 +374,15 @@ async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_th
         content,
         "and a rebuild finds it"
     );
-    let held = store.reader.held(&key(&content)).unwrap().unwrap();
+    let held = store.reader.entry(&key(&content)).unwrap().unwrap();
     assert_eq!(held.held_until_ms, 20);
 }
 
 #[tokio::test]
-async fn what_the_metadata_nodes_do_not_know_goes_unless_deletion_is_held() {
-    let folder = tempfile::tempdir().unwrap();
-    Superblock::format(folder.path()).unwrap();
-    let disk = open(folder.path());
+async fn unknown_pieces_are_deleted_unless_on_hold() {
+    let directory = tempfile::tempdir().unwrap();
+    Superblock::format(directory.path()).unwrap();
+    let disk = open(directory.path());
     let known = vec![1u8; 100];
     let unknown = vec![2u8; 100];
     let young = vec![3u8; 100];
@@ -448,26 +448,26 @@ fn bytes(n: u8) -> Vec<u8> {
 #[derive(Default)]
 struct Confirmed {
     /// Pieces that got a receipt and were not deleted.
-    promised: Vec<u8>,
+    retained: Vec<u8>,
     /// Pieces that were removed from the index, so their tombstones are durable.
-    buried: Vec<u8>,
+    deleted: Vec<u8>,
     /// Segments that compaction deleted.
     retired: Vec<u64>,
 }
 
 /// Runs a fixed workload that puts, commits, stamps, deletes and rewrites pieces, then compacts segments.
-async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
-    let mut told = Confirmed::default();
-    let Ok(store) = simulated(disk, view) else {
-        return told;
+async fn run_workload(disk: &SimDisk, index: Arc<MemoryStore>) -> Confirmed {
+    let mut confirmed = Confirmed::default();
+    let Ok(store) = simulated(disk, index) else {
+        return confirmed;
     };
 
     for n in 0..16u8 {
         if try_put(&store, &bytes(n), 1).await.is_ok() {
-            told.promised.push(n);
+            confirmed.retained.push(n);
         }
     }
-    store.follow(
+    store.apply_feed(
         (0..14u8)
             .map(|n| committed(&bytes(n)))
             .chain([fenced(2)])
@@ -478,7 +478,7 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
 
     // Piece 4 survives deletion because another upload stamped it. Piece 5 is put again afterwards.
     let deleted = [0u8, 1, 4, 5, 8, 9, 10];
-    store.follow(
+    store.apply_feed(
         deleted
             .iter()
             .map(|&n| FeedItem::Deleted(key(&bytes(n))))
@@ -487,11 +487,13 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
     );
     wait_idle(&store);
 
-    let had = told.promised.clone();
-    told.promised
+    let had = confirmed.retained.clone();
+    confirmed
+        .retained
         .retain(|n| (*n == 4 && claimed) || !deleted.contains(n));
-    let gone = |n: &&u8| had.contains(n) && store.reader.held(&key(&bytes(**n))).unwrap().is_none();
-    told.buried = deleted
+    let gone =
+        |n: &&u8| had.contains(n) && store.reader.entry(&key(&bytes(**n))).unwrap().is_none();
+    confirmed.deleted = deleted
         .iter()
         .filter(|n| **n != 4 && **n != 5)
         .filter(gone)
@@ -499,17 +501,17 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
         .collect();
 
     if try_put(&store, &bytes(5), 20).await.is_ok() {
-        told.promised.push(5);
+        confirmed.retained.push(5);
     }
 
     let compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
     for segment in [2, 0, 1, 4] {
         let (_open, stop) = mpsc::channel();
         if compactor.compact(segment, 0.0, &stop).is_ok() {
-            told.retired.push(segment);
+            confirmed.retired.push(segment);
         }
     }
-    told
+    confirmed
 }
 
 /// Each segment fits three pieces, one of which is deleted, so nearly a third is dead. After compaction, the
@@ -522,14 +524,14 @@ async fn disk_above_warning_level_is_compacted_once() {
         try_put(&store, &content(n), 1).await.unwrap();
     }
 
-    store.follow(
+    store.apply_feed(
         (0..30)
             .map(|n| committed(&content(n)))
             .chain([fenced(2)])
             .collect(),
         Some((5, 0)),
     );
-    store.follow(
+    store.apply_feed(
         (0..10)
             .map(|n| FeedItem::Deleted(key(&content(3 * n))))
             .collect(),
@@ -548,7 +550,7 @@ async fn disk_above_warning_level_is_compacted_once() {
         "the disk has room, and a third is not worth it"
     );
 
-    compactor.room = 8 * SEGMENT;
+    compactor.usable_bytes = 8 * SEGMENT;
     assert!(compactor.sweep(&stop).is_continue());
     let after = store.journal.segments();
     assert!(after.len() <= 8, "{after:?}");
@@ -578,38 +580,38 @@ fn inventory(store: &DiskStore) -> Vec<PoolChunk> {
 }
 
 #[tokio::test]
-async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_nothing_back() {
+async fn power_cut_in_compaction_keeps_puts_and_deletes() {
     let whole = SimDisk::new();
-    let told = history(&whole, Arc::default()).await;
+    let confirmed = run_workload(&whole, Arc::default()).await;
     assert_eq!(
-        told.retired,
+        confirmed.retired,
         [2, 0, 1, 4],
         "the history compacts what it means to"
     );
-    assert_eq!(told.buried, [0, 1, 8, 9, 10]);
-    assert_eq!(told.promised, [2, 3, 4, 6, 7, 11, 12, 13, 14, 15, 5]);
+    assert_eq!(confirmed.deleted, [0, 1, 8, 9, 10]);
+    assert_eq!(confirmed.retained, [2, 3, 4, 6, 7, 11, 12, 13, 14, 15, 5]);
 
     for at in 1..=whole.operations() + 4 {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
             disk.fail_at(at, Fault::PowerCut);
-            let told = history(&disk, Arc::default()).await;
+            let confirmed = run_workload(&disk, Arc::default()).await;
             let after = disk.crash(how, at);
             let context = format!("power cut at {at}, {how:?}");
 
             // The index is never trusted after a power cut.
             let store =
                 simulated(&after, Arc::default()).unwrap_or_else(|e| panic!("{context}: {e:?}"));
-            let there = inventory(&store);
-            for n in &told.promised {
+            let present = inventory(&store);
+            for n in &confirmed.retained {
                 assert!(
-                    there.contains(&key(&bytes(*n))),
+                    present.contains(&key(&bytes(*n))),
                     "{context}: {n} was promised and is lost"
                 );
             }
-            for n in &told.buried {
+            for n in &confirmed.deleted {
                 assert!(
-                    !there.contains(&key(&bytes(*n))),
+                    !present.contains(&key(&bytes(*n))),
                     "{context}: {n} was deleted and is back"
                 );
             }
@@ -631,7 +633,7 @@ async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_not
                 ),
                 "{context}"
             );
-            assert_eq!(inventory(&store), there, "{context}");
+            assert_eq!(inventory(&store), present, "{context}");
             try_put(&store, &bytes(77), 30)
                 .await
                 .unwrap_or_else(|e| panic!("{context}: {e}"));
@@ -641,9 +643,9 @@ async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_not
 
 /// A thousand single-byte flips in the segments: no wrong byte is ever returned, and none goes unnoticed.
 #[tokio::test]
-async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
+async fn flipped_segment_byte_is_always_detected() {
     let whole = SimDisk::new();
-    let told = history(&whole, Arc::default()).await;
+    let confirmed = run_workload(&whole, Arc::default()).await;
     let store = simulated(&whole.killed(), Arc::default()).unwrap();
     let segments = store.journal.segments();
     drop(store);
@@ -671,7 +673,7 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
         wait_idle(&store);
         let corrupt = store.take_corrupt(1000);
 
-        for n in &told.promised {
+        for n in &confirmed.retained {
             let key = key(&bytes(*n));
             let content = bytes(*n);
             match store.check(&key).unwrap() {
@@ -679,7 +681,7 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
                 PieceCheck::Bad => noticed += 1,
                 PieceCheck::Absent => {
                     assert!(
-                        store.lost() || corrupt.contains(&key),
+                        store.has_unreported_loss() || corrupt.contains(&key),
                         "{context}: {n} is gone without a word"
                     );
                     noticed += 1;
@@ -692,10 +694,10 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
 }
 
 #[test]
-fn a_flipped_byte_in_the_superblock_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let made = Superblock::format(folder.path()).unwrap();
-    let path = folder.path().join("disk.json");
+fn flipped_superblock_byte_is_rejected() {
+    let directory = tempfile::tempdir().unwrap();
+    let made = Superblock::format(directory.path()).unwrap();
+    let path = directory.path().join("disk.json");
     let content = std::fs::read(&path).unwrap();
 
     for at in 0..content.len() {
@@ -704,7 +706,7 @@ fn a_flipped_byte_in_the_superblock_is_refused() {
             flipped[at] ^= bit;
             std::fs::write(&path, &flipped).unwrap();
             // Harmless flips may still load, such as changed whitespace or the case of a hex digit.
-            if let Ok(read) = Superblock::load(folder.path()) {
+            if let Ok(read) = Superblock::load(directory.path()) {
                 assert_eq!(read.incarnation, made.incarnation, "byte {at}");
                 assert_eq!(
                     <[u8; 32]>::from(read.key),
@@ -717,7 +719,7 @@ fn a_flipped_byte_in_the_superblock_is_refused() {
 }
 
 /// Returns the indexed position of every piece.
-fn places(store: &DiskStore) -> Vec<(PoolChunk, Position)> {
+fn positions(store: &DiskStore) -> Vec<(PoolChunk, Position)> {
     let place = |key: PoolChunk| (key, store.locate(&key).unwrap().unwrap().position);
     store
         .pieces(None, 1000)
@@ -730,15 +732,15 @@ fn places(store: &DiskStore) -> Vec<(PoolChunk, Position)> {
 /// After a kill, the index is either complete or as last flushed, and may then refer to deleted segments.
 /// Journal replay must recover from both.
 #[tokio::test]
-async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step() {
+async fn kill_in_compaction_leaves_index_consistent() {
     let whole = SimDisk::new();
-    history(&whole, Arc::default()).await;
+    run_workload(&whole, Arc::default()).await;
 
     for at in 1..=whole.operations() + 4 {
         let disk = SimDisk::new();
         let view = Arc::new(MemoryStore::default());
         disk.fail_at(at, Fault::PowerCut);
-        let told = history(&disk, view.clone()).await;
+        let confirmed = run_workload(&disk, view.clone()).await;
 
         for (how, view) in [("as flushed", Arc::new(view.as_flushed())), ("whole", view)] {
             let context = format!("kill at {at}, view {how}");
@@ -746,23 +748,23 @@ async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step
             let store = simulated(&after, view).unwrap_or_else(|e| panic!("{context}: {e:?}"));
             wait_idle(&store);
 
-            let there = inventory(&store);
-            for n in &told.promised {
+            let present = inventory(&store);
+            for n in &confirmed.retained {
                 assert!(
-                    there.contains(&key(&bytes(*n))),
+                    present.contains(&key(&bytes(*n))),
                     "{context}: {n} was promised and is lost"
                 );
             }
-            for n in &told.buried {
+            for n in &confirmed.deleted {
                 assert!(
-                    !there.contains(&key(&bytes(*n))),
+                    !present.contains(&key(&bytes(*n))),
                     "{context}: {n} was deleted and is back"
                 );
             }
 
             // The live bytes of each segment match a recount of the pieces.
             let mut recount = std::collections::BTreeMap::new();
-            for key in &there {
+            for key in &present {
                 let located = store.locate(key).unwrap().unwrap();
                 let record = located.record_bytes();
                 *recount.entry(located.position.segment).or_insert(0) += record;
@@ -773,13 +775,13 @@ async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step
             assert_eq!(wanted, recount, "{context}");
 
             // The index matches one that is rebuilt from the segments alone.
-            let before = places(&store);
+            let before = positions(&store);
             drop(store);
-            let anew = simulated(&after.killed(), Arc::default()).unwrap();
-            wait_idle(&anew);
+            let rebuilt = simulated(&after.killed(), Arc::default()).unwrap();
+            wait_idle(&rebuilt);
             assert_eq!(
                 before,
-                places(&anew),
+                positions(&rebuilt),
                 "{context}: the index is not what a scan of the segments makes"
             );
         }
@@ -817,7 +819,7 @@ async fn put_shard(
 /// A disk held one slot of a replica set, then another. The first shard is still in its journal, and
 /// compaction has moved the second.
 #[tokio::test]
-async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_before() {
+async fn rebuild_prefers_moved_shard_to_older_slot() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
     let content = bytes(1);
@@ -841,7 +843,7 @@ async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_befo
     let late = put_shard(&store, shard_header(&content, &first, 0, 4), &first).await;
     assert_eq!(late.unwrap_err().code, ErrorCode::StaleRow);
 
-    store.follow(vec![committed(&content)], Some((5, 0)));
+    store.apply_feed(vec![committed(&content)], Some((5, 0)));
     wait_idle(&store);
     let copy = Record {
         kind: super::super::piece::KIND_COPY,

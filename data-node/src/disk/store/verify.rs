@@ -15,19 +15,19 @@ use wmall_proto::rpc::PieceCheck;
 use wmall_proto::{ErrorCode, RpcError};
 
 use super::{DiskStore, IndexOp, PieceLocation};
-use crate::disk::bad_piece::must_stay;
-use crate::disk::error::starved;
+use crate::disk::bad_piece::must_keep;
+use crate::disk::error::out_of_resources;
 
 /// Maximum number of attempts to read a piece that may be moved between lookup and read.
 pub(crate) const MAX_RELOCATION_RETRIES: usize = 3;
 /// Maximum number of threads per disk that verify pieces for puts. A hung disk blocks no more than this many.
-pub(super) const TURNS: usize = 16;
+pub(super) const MAX_CONCURRENT_VERIFICATIONS: usize = 16;
 /// How long a put waits for a verification permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Result of verifying a piece.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Look {
+pub(crate) enum Verification {
     /// The piece at this location is intact.
     Good(PieceLocation),
     /// The piece at this position is corrupt or unreadable.
@@ -38,61 +38,65 @@ pub(crate) enum Look {
 
 impl DiskStore {
     /// Reads a whole piece and verifies its hash, retrying if the piece is moved meanwhile. Blocking.
-    pub(crate) fn look(&self, key: &PoolChunk) -> Result<Look, RpcError> {
-        let mut before = None;
+    pub(crate) fn verify(&self, key: &PoolChunk) -> Result<Verification, RpcError> {
+        let mut failed_at = None;
         for _ in 0..MAX_RELOCATION_RETRIES {
             let Some(located) = self.locate(key)? else {
-                return Ok(Look::Absent);
+                return Ok(Verification::Absent);
             };
-            if self.hashes_to(key, &located)? {
-                return Ok(Look::Good(located));
+            if self.matches_digest(key, &located)? {
+                return Ok(Verification::Good(located));
             }
             // Two failures at the same position mean that the piece is bad and was not just moved.
-            if before.replace(located.position) == Some(located.position) {
+            if failed_at.replace(located.position) == Some(located.position) {
                 break;
             }
         }
 
-        Ok(before.map_or(Look::Absent, Look::Bad))
+        Ok(failed_at.map_or(Verification::Absent, Verification::Bad))
     }
 
     /// Verifies a piece after evicting it from the page cache, so that it is read from the device. Blocking.
-    pub(crate) fn look_cold(&self, key: &PoolChunk) -> Result<Look, RpcError> {
+    pub(crate) fn verify_cold(&self, key: &PoolChunk) -> Result<Verification, RpcError> {
         self.forget_cached(key)?;
-        self.look(key)
+        self.verify(key)
     }
 
     /// Verifies a piece for a put, waiting for a permit in FIFO order. The permit is held until the read
     /// finishes, even if the caller is cancelled.
-    pub(crate) async fn look_in_turn(self: &Arc<Self>, key: PoolChunk) -> Result<Look, RpcError> {
+    pub(crate) async fn verify_with_permit(
+        self: &Arc<Self>,
+        key: PoolChunk,
+    ) -> Result<Verification, RpcError> {
         let busy = || {
             let reason = format!(
-                "disk {} is busy with {TURNS} concurrent piece verifications",
+                "disk {} is busy with {MAX_CONCURRENT_VERIFICATIONS} concurrent piece verifications",
                 self.name
             );
             RpcError::new(ErrorCode::Busy, reason)
                 .hint("try again; if this persists, the disk may be hung")
         };
-        let turn = tokio::time::timeout(PERMIT_TIMEOUT, self.turns.clone().acquire_owned()).await;
-        let turn = turn.map_err(|_| busy())?.map_err(RpcError::internal)?;
+        let permit =
+            tokio::time::timeout(PERMIT_TIMEOUT, self.verify_permits.clone().acquire_owned()).await;
+        let permit = permit.map_err(|_| busy())?.map_err(RpcError::internal)?;
 
         let store = self.clone();
-        let looking = move || {
-            let looked = store.look(&key);
-            drop(turn);
-            looked
+        let verifying = move || {
+            let outcome = store.verify(&key);
+            drop(permit);
+            outcome
         };
-        wmall_tasks::blocking(looking)
+        wmall_tasks::blocking(verifying)
             .await
             .map_err(RpcError::internal)?
     }
 
     /// Verifies a piece and returns whether it is good, bad or absent. Blocking.
     pub(crate) fn check(&self, key: &PoolChunk) -> Result<PieceCheck, RpcError> {
-        self.look(key).map(|look| match look {
-            Look::Good(_) => PieceCheck::Good,
-            Look::Bad(_) => PieceCheck::Bad,
-            Look::Absent => PieceCheck::Absent,
+        self.verify(key).map(|look| match look {
+            Verification::Good(_) => PieceCheck::Good,
+            Verification::Bad(_) => PieceCheck::Bad,
+            Verification::Absent => PieceCheck::Absent,
         })
     }
 
@@ -108,7 +112,7 @@ impl DiskStore {
     }
 
     /// Returns whether the piece's data matches its digest. An unreadable piece does not match.
-    fn hashes_to(&self, key: &PoolChunk, located: &PieceLocation) -> Result<bool, RpcError> {
+    fn matches_digest(&self, key: &PoolChunk, located: &PieceLocation) -> Result<bool, RpcError> {
         let mut hasher = blake3::Hasher::new();
         let mut at = 0;
         while at < located.length {
@@ -116,7 +120,7 @@ impl DiskStore {
             match self.read(located, at, n as usize) {
                 Ok(bytes) => hasher.update(&bytes),
                 Err(error) if IoFault::of(&error) == IoFault::Process => {
-                    return Err(starved(&error));
+                    return Err(out_of_resources(&error));
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -139,14 +143,14 @@ impl DiskStore {
         let Some(located) = self.locate(key)? else {
             return Ok(false);
         };
-        if must_stay(&located, &self.reader, &self.stats).map_err(RpcError::internal)? {
+        if must_keep(&located, &self.reader, &self.stats).map_err(RpcError::internal)? {
             return Ok(false);
         }
 
-        let Look::Bad(at) = self.look(key)? else {
+        let Verification::Bad(at) = self.verify(key)? else {
             return Ok(false);
         };
-        self.found_bad(*key, at);
+        self.handle_bad_piece(*key, at);
         Ok(true)
     }
 
@@ -156,12 +160,12 @@ impl DiskStore {
     /// A piece that may be committed is reported, and kept until it is replaced. Any other piece is
     /// discarded. The metadata nodes do not know its chunk yet, so it is reported as missing if a commit
     /// later relies on it.
-    pub(crate) fn found_bad(&self, key: PoolChunk, at: Position) {
+    pub(crate) fn handle_bad_piece(&self, key: PoolChunk, at: Position) {
         match self.locate(&key) {
             Ok(Some(located)) if located.position != at => {}
-            Ok(Some(located)) => match must_stay(&located, &self.reader, &self.stats) {
+            Ok(Some(located)) => match must_keep(&located, &self.reader, &self.stats) {
                 Ok(true) => self.stats.add_corrupt(key),
-                Ok(false) => drop(self.work.send(IndexOp::Rotten(key, at))),
+                Ok(false) => drop(self.index_ops.send(IndexOp::Rotten(key, at))),
                 Err(_) => {}
             },
             // An index read error has already marked the disk as failed.

@@ -11,11 +11,11 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_traces::Frame;
 
-use super::{DiskStore, Look};
+use super::{DiskStore, Verification};
 use crate::disk::error::{append_failed, fenced, full, stalled};
 use crate::disk::index_writer::IndexOp;
 use crate::disk::piece::{KIND_PIECE, KIND_STAMP, PieceHeader};
-use crate::disk::sign::{DueReceipt, ShardSignature};
+use crate::disk::sign::{PendingReceipt, ShardSignature};
 
 /// A verified piece that is ready to be stored.
 pub(crate) struct NewPiece {
@@ -91,7 +91,7 @@ impl DiskStore {
         if crate::injected::active().false_receipts {
             return pieces
                 .iter()
-                .map(|piece| self.signer.promise(&piece.header, piece.length()))
+                .map(|piece| self.signer.sign_receipt(&piece.header, piece.length()))
                 .collect();
         }
 
@@ -141,7 +141,7 @@ impl DiskStore {
         header: PieceHeader,
     ) -> Result<Option<SignedReceipt>, RpcError> {
         // Verify the data first: an index entry alone does not justify a receipt.
-        let Look::Good(located) = self.look_in_turn(header.key()).await? else {
+        let Verification::Good(located) = self.verify_with_permit(header.key()).await? else {
             return Ok(None);
         };
         if located.slot != header.slot || !located.matches_header(&header) {
@@ -170,7 +170,7 @@ impl DiskStore {
         &self,
         entries: Vec<(Record, PieceHeader, u32)>,
         shard_signature: ShardSignature,
-        entered: impl FnOnce(Vec<(DueReceipt, Position)>) -> Option<IndexOp> + Send + 'static,
+        to_index_op: impl FnOnce(Vec<(PendingReceipt, Position)>) -> Option<IndexOp> + Send + 'static,
     ) -> Vec<Result<Option<SignedReceipt>, RpcError>> {
         let _frame = Frame::enter("write and sync");
 
@@ -180,7 +180,7 @@ impl DiskStore {
         for (record, header, length) in entries {
             let (sender, receiver) = oneshot::channel();
             records.push(record);
-            due.push(DueReceipt {
+            due.push(PendingReceipt {
                 header,
                 length,
                 shard_signature,
@@ -189,13 +189,13 @@ impl DiskStore {
             receivers.push(receiver);
         }
 
-        let work = self.work.clone();
+        let work = self.index_ops.clone();
         let name = self.name.clone();
         let stats = self.stats.clone();
         self.journal.append(records, move |outcome| match outcome {
             // If the index writer has stopped, no receipt is issued.
             Ok(positions) => {
-                if let Some(op) = entered(due.into_iter().zip(positions).collect()) {
+                if let Some(op) = to_index_op(due.into_iter().zip(positions).collect()) {
                     let _ = work.send(op);
                 }
             }
@@ -216,17 +216,22 @@ impl DiskStore {
     }
 
     /// Signs a receipt for a piece of a committed chunk, if the piece is stored and intact. Blocking.
-    pub(crate) fn vouch(&self, header: PieceHeader) -> Result<Option<SignedReceipt>, RpcError> {
+    pub(crate) fn receipt_if_intact(
+        &self,
+        header: PieceHeader,
+    ) -> Result<Option<SignedReceipt>, RpcError> {
         let key = header.key();
-        let there = self.locate(&key)?;
-        let there = there.filter(|l| l.slot == header.slot && l.matches_header(&header));
-        if there.is_none() {
+        let stored = self.locate(&key)?;
+        let stored = stored.filter(|l| l.slot == header.slot && l.matches_header(&header));
+        if stored.is_none() {
             return Ok(None);
         }
 
-        match self.look(&key)? {
-            Look::Good(seen) if seen.slot == header.slot && seen.matches_header(&header) => {
-                self.signer.promise(&header, seen.length).map(Some)
+        match self.verify(&key)? {
+            Verification::Good(seen)
+                if seen.slot == header.slot && seen.matches_header(&header) =>
+            {
+                self.signer.sign_receipt(&header, seen.length).map(Some)
             }
             _ => Ok(None),
         }

@@ -175,7 +175,7 @@ fn new_leader_shows_a_running_repair() {
 }
 
 #[test]
-fn cause_has_the_impact_of_its_consequences_unless_muted() {
+fn cause_inherits_severity_unless_muted() {
     let mut survey = one_node_away(NodeState::Down);
     survey.status.capacity.overall_ppm = CapacityReport::NO_ROOM_PPM;
     survey.status.repair.stuck = 6;

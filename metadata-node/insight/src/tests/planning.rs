@@ -155,7 +155,7 @@ fn too_few_nodes_reach_no_threshold() {
 }
 
 #[test]
-fn wrong_plans_are_rejected_and_absurd_ones_answered() {
+fn invalid_plans_fail_and_extreme_plans_succeed() {
     for (option, expected) in [
         (("lose", "data-1/disk-9"), Some(ErrorCode::NotFound)),
         (("grow", "1G@cold"), Some(ErrorCode::NotFound)),
@@ -174,7 +174,7 @@ fn wrong_plans_are_rejected_and_absurd_ones_answered() {
 }
 
 #[test]
-fn typed_variations_mean_the_same() {
+fn notation_variants_parse_alike() {
     let clean = scenario(&[("add", "2x16T@a"), ("grow", "5G"), ("until", "2030-06-01")]).unwrap();
     assert_eq!(clean.add[0].bytes, 16 << 40);
     assert_eq!(
@@ -216,7 +216,7 @@ fn pieces_on_a_restarting_node_are_not_lost() {
 }
 
 #[test]
-fn assumed_growth_adds_to_that_of_other_pools() {
+fn growth_override_keeps_other_pools_growing() {
     let (mut inventory, snapshot) = cluster();
     inventory.trend.get_or_insert_default().raise(3000.0);
     let mut cold = inventory.pools[0].clone();

@@ -26,7 +26,7 @@ fn pool(scheme: &str, bytes: u64) -> PoolNeed {
 }
 
 #[test]
-fn equal_disks_are_used_whole_and_the_alarm_is_at_seven_tenths() {
+fn equal_disks_reach_alarm_at_70_percent() {
     let five = disks(&[
         (1, 100, 0),
         (2, 100, 0),
@@ -50,7 +50,7 @@ fn equal_disks_are_used_whole_and_the_alarm_is_at_seven_tenths() {
 }
 
 #[test]
-fn what_the_zone_rule_forbids_is_no_room() {
+fn zone_rule_limits_usable_capacity() {
     // With two copies in two zones, the large zone can hold no more than the small one.
     let uneven = disks(&[(1, 1000, 0), (1, 1000, 0), (2, 100, 0)]);
     assert_eq!(capacity(&uneven, &[pool("2x", 10)]).total_bytes, 200);
@@ -82,7 +82,7 @@ fn what_the_zone_rule_forbids_is_no_room() {
 }
 
 #[test]
-fn what_is_held_counts_and_so_do_dead_bytes_and_losses() {
+fn report_counts_usage_dead_bytes_and_losses() {
     let mut four = disks(&[(1, 100, 90), (2, 100, 90), (3, 100, 90), (4, 200, 10)]);
     let report = capacity(&four, &[pool("2x", 60)]);
     // The metadata accounts for 120 bytes and the disks report 280, out of 500 usable.
@@ -106,7 +106,7 @@ fn what_is_held_counts_and_so_do_dead_bytes_and_losses() {
 }
 
 #[test]
-fn one_tiny_disk_that_is_full_stops_nobody() {
+fn one_full_disk_does_not_stop_writes() {
     let mut five = disks(&[
         (1, 100, 10),
         (2, 100, 10),
@@ -161,7 +161,7 @@ proptest! {
         let counting: Vec<&DiskSpace> = before.iter().collect();
         let room = UsableSpace::of(&counting, &need);
         for liar in 0..before.len() {
-            let share = to_ppm(room.counted(&counting[liar..=liar], |_| u64::MAX), report.total_bytes);
+            let share = to_ppm(room.capped_sum(&counting[liar..=liar], |_| u64::MAX), report.total_bytes);
             let mut after = before.clone();
             (after[liar].used_bytes, after[liar].dead_bytes) = said;
             let moved = capacity(&after, &need);
@@ -195,7 +195,7 @@ proptest! {
     /// Compares with a greedy simulation that places one byte at a time, on the emptiest nodes or in the
     /// emptiest zones that the rule allows.
     #[test]
-    fn usable_is_what_can_really_be_placed(
+    fn usable_capacity_matches_greedy_placement(
         spec in proptest::collection::vec((0u32..3, 0u64..12), 1..7),
         width in 1u8..4,
     ) {

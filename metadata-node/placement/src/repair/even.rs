@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use wmall_proto::PoolId;
 
-use super::{PlannedMove, Planner, Reason, without};
+use super::{PlannedMove, Planner, Reason, without_slot};
 use crate::budget::BudgetShare;
 use crate::loads::Loads;
 use crate::snapshot::DiskFact;
@@ -22,8 +22,8 @@ impl Planner<'_> {
             return;
         }
 
-        let later = self.even_out(moves, Loads::is_direct);
-        if moves.is_empty() && !later {
+        let has_direct_move = self.even_out(moves, Loads::is_direct);
+        if moves.is_empty() && !has_direct_move {
             self.even_out(moves, Loads::evens_out);
         }
     }
@@ -33,16 +33,16 @@ impl Planner<'_> {
     fn even_out(
         &mut self,
         moves: &mut Vec<PlannedMove>,
-        right: fn(&Loads, PoolId, &DiskFact, &DiskFact) -> bool,
+        is_improvement: fn(&Loads, PoolId, &DiskFact, &DiskFact) -> bool,
     ) -> bool {
         let snapshot = self.snapshot;
-        let mut later = false;
+        let mut has_eligible_move = false;
         // Caches the accepted destinations by pool and source disk. Planning a move changes the
         // loads, and clears the cache.
         let mut accepted = BTreeMap::new();
         for group in &snapshot.groups {
-            let moves_now = group.moves();
-            if !moves_now && group.live() < group.slots.len() {
+            let is_moving = group.is_moving();
+            if !is_moving && group.live_pieces() < group.slots.len() {
                 continue;
             }
 
@@ -70,12 +70,12 @@ impl Planner<'_> {
                         .entry((pool, from.candidate.disk))
                         .or_insert_with(|| {
                             let all = snapshot.disks.values();
-                            Vec::from_iter(
-                                all.filter(|to| to.takes() && right(&self.loads, pool, from, to)),
-                            )
+                            Vec::from_iter(all.filter(|to| {
+                                to.accepts_slots() && is_improvement(&self.loads, pool, from, to)
+                            }))
                         });
 
-                let others = without(&candidates, slot);
+                let others = without_slot(&candidates, slot);
                 let fits = |to: &&DiskFact| {
                     self.loads.free(to.candidate.disk, Reason::Balance) >= group.slot_bytes
                         && rule.allows(&others, &to.candidate)
@@ -84,24 +84,24 @@ impl Planner<'_> {
 
                 // A placement group that is already moving may allow a move later. Its move in flight is
                 // already counted in the destination's load.
-                later |= !fitting.is_empty();
-                if moves_now || !self.has_outbound_budget(from.candidate.disk, group.slot_bytes) {
+                has_eligible_move |= !fitting.is_empty();
+                if is_moving || !self.has_outbound_budget(from.candidate.disk, group.slot_bytes) {
                     return None;
                 }
 
-                let within = |to: &&&DiskFact| {
+                let has_budget = |to: &&&DiskFact| {
                     self.has_inbound_budget(to, group.slot_bytes, BudgetShare::Half)
                 };
-                let best = fitting.iter().filter(within);
+                let best = fitting.iter().filter(has_budget);
                 let best = best.min_by(|a, b| self.loads.compare(group.key, a, b))?;
                 Some((slot, best.candidate.disk))
             });
 
             if let Some((slot, to)) = better {
-                moves.push(self.charge(group, slot, to, Reason::Balance));
+                moves.push(self.charge_move(group, slot, to, Reason::Balance));
                 accepted.clear();
             }
         }
-        later
+        has_eligible_move
     }
 }

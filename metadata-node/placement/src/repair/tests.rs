@@ -36,7 +36,7 @@ fn disk(n: u32, zone: u32) -> DiskFact {
     }
 }
 
-fn at(disk: u32) -> SlotFact {
+fn live_slot(disk: u32) -> SlotFact {
     SlotFact {
         disk: DiskId(disk),
         sources: vec![],
@@ -57,7 +57,7 @@ pub(crate) fn cluster(zones: &[u32], rows: &[&[u32]]) -> Snapshot {
         row_version: 7,
         needed: 1,
         slot_bytes: 100,
-        slots: row.iter().map(|&d| at(d)).collect(),
+        slots: row.iter().map(|&d| live_slot(d)).collect(),
     };
 
     Snapshot {
@@ -109,7 +109,7 @@ fn apply(snapshot: &mut Snapshot, plan: &RepairPlan) {
 }
 
 /// Completes all moves in flight.
-fn arrive(snapshot: &mut Snapshot) {
+fn complete_moves(snapshot: &mut Snapshot) {
     for slot in snapshot.groups.iter_mut().flat_map(|g| &mut g.slots) {
         if !std::mem::take(&mut slot.sources).is_empty() {
             slot.piece = PieceState::Live;
@@ -131,7 +131,7 @@ fn moved(plan: &RepairPlan) -> Vec<(u32, u8, u32, u32, Reason)> {
 }
 
 #[test]
-fn a_disk_that_is_down_is_replaced_under_the_zone_rule_and_a_suspect_one_waits() {
+fn down_disk_is_replaced_and_suspect_disk_waits() {
     let mut c = cluster(&[1, 2, 3, 3, 1], &[&[1, 2, 3], &[1, 2, 4]]);
     set_disk_state(&mut c, 1, DiskState::Suspect, 0);
     assert_eq!(
@@ -154,12 +154,12 @@ fn a_disk_that_is_down_is_replaced_under_the_zone_rule_and_a_suspect_one_waits()
         "what is on its way is not planned again"
     );
 
-    arrive(&mut c);
+    complete_moves(&mut c);
     assert_eq!(plan(&c), RepairPlan::default());
 }
 
 #[test]
-fn there_is_no_grace_at_margin_zero_and_the_next_loss_goes_first() {
+fn margin_zero_skips_grace_and_goes_first() {
     let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2, 3], &[1, 2, 4], &[1, 4, 5]]);
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
@@ -210,7 +210,7 @@ fn budget_is_reserved_for_groups_at_margin_zero() {
 
 /// Disks 5 and 6 are on the same node, and all slots of disk 1 must move to them.
 #[test]
-fn bytes_on_the_way_are_bounded_for_each_disk_and_for_each_link() {
+fn bytes_in_flight_are_bounded_per_disk_and_link() {
     let mut c = cluster(&[1, 2, 3, 4, 5, 5], &[&[1, 2, 3, 4][..]; 24]);
     let other = c.disks[&DiskId(5)].candidate.node.clone();
     c.disks.get_mut(&DiskId(6)).unwrap().candidate.node = other;
@@ -256,7 +256,7 @@ fn bytes_on_the_way_are_bounded_for_each_disk_and_for_each_link() {
 }
 
 #[test]
-fn what_is_lost_is_bounded_by_slots_and_not_by_bytes() {
+fn lost_slots_ignore_byte_budgets() {
     let rows = [&[&[1, 2, 3][..]; 8][..], &[&[2, 3, 4][..]; 8][..]].concat();
     let mut c = cluster(&[1, 2, 3, 4, 5], &rows);
     c.disks.get_mut(&DiskId(4)).unwrap().draining = true;
@@ -289,7 +289,7 @@ fn what_is_lost_is_bounded_by_slots_and_not_by_bytes() {
 }
 
 #[test]
-fn what_is_suspect_together_is_not_replaced_in_haste() {
+fn suspected_mass_failure_delays_repair() {
     let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 4, 5], &[2, 3, 4], &[3, 4, 5]];
     let mut c = cluster(&[1, 2, 3, 4, 5], rows);
     set_disk_state(&mut c, 1, DiskState::Suspect, 0);
@@ -326,7 +326,7 @@ fn what_is_suspect_together_is_not_replaced_in_haste() {
 /// Two of three shards are needed. Slot 0 was moving from disk 1 to disk 4 when disk 4 died, and then disk 3
 /// dies. The shards still on disk 1 are enough to rebuild everything.
 #[test]
-fn a_slot_whose_new_disk_died_on_the_way_is_made_anew_from_where_it_came() {
+fn slot_is_rebuilt_from_source_if_target_dies() {
     let mut c = cluster(&[1, 2, 3, 4, 5, 6], &[&[4, 2, 3]]);
     let group = &mut c.groups[0];
     group.needed = 2;
@@ -368,7 +368,7 @@ fn unreadable_group_is_not_moved_unless_empty() {
 }
 
 #[test]
-fn a_drain_moves_within_the_budget_and_never_before_a_loss() {
+fn drain_obeys_budget_and_yields_to_lost_slots() {
     let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2], &[1, 2], &[1, 2], &[3, 4]]);
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
     let budget = Budget {
@@ -393,7 +393,7 @@ fn a_drain_moves_within_the_budget_and_never_before_a_loss() {
 }
 
 #[test]
-fn the_rule_yields_to_a_loss_and_to_nothing_else_and_is_restored_later() {
+fn only_lost_slots_break_zone_rule_temporarily() {
     let mut c = cluster(&[1, 2, 3, 3], &[&[1, 2, 3]]);
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
     assert_eq!(
@@ -407,14 +407,14 @@ fn the_rule_yields_to_a_loss_and_to_nothing_else_and_is_restored_later() {
     assert_eq!(moved(&planned), [(0, 0, 1, 4, Reason::Lost)]);
 
     apply(&mut c, &planned);
-    arrive(&mut c);
+    complete_moves(&mut c);
     let back = disk(1, 1);
     c.disks.insert(DiskId(1), back);
     assert_eq!(moved(&plan(&c)), [(0, 2, 3, 1, Reason::ZoneRule)]);
 }
 
 #[test]
-fn a_full_disk_takes_nothing() {
+fn full_disk_receives_no_slots() {
     let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2, 3]]);
     c.disks.get_mut(&DiskId(4)).unwrap().free_bytes = 99;
     c.disks.get_mut(&DiskId(5)).unwrap().free_bytes = 0;
@@ -432,7 +432,7 @@ fn a_full_disk_takes_nothing() {
 }
 
 #[test]
-fn too_much_at_once_halts_and_one_after_another_does_not() {
+fn only_simultaneous_failures_halt_repair() {
     let rows: Vec<Vec<u32>> = (0..8)
         .map(|i| (0..3).map(|k| (i + 2 * k) % 8 + 1).collect())
         .collect();
@@ -488,7 +488,7 @@ fn too_much_at_once_halts_and_one_after_another_does_not() {
 }
 
 #[test]
-fn a_new_disk_gets_its_share_and_no_more_moves_than_that_takes() {
+fn new_disk_gets_its_share_with_minimal_moves() {
     let rows: Vec<Vec<u32>> = (0..60)
         .map(|i| (0..3).map(|k| (i + k) % 5 + 1).collect())
         .collect();
@@ -510,7 +510,7 @@ fn a_new_disk_gets_its_share_and_no_more_moves_than_that_takes() {
         );
         count += planned.moves.len();
         apply(&mut c, &planned);
-        arrive(&mut c);
+        complete_moves(&mut c);
     }
 
     // The new disk's fair share is 30 of the 180 slots.
@@ -548,14 +548,14 @@ fn slot_with_max_sources_can_only_move_back() {
 /// A disk that just went down may come back, or others may follow. Until that is known, its share is not
 /// redistributed.
 #[test]
-fn nothing_is_evened_out_for_a_disk_that_was_just_lost() {
+fn newly_down_disk_delays_rebalancing() {
     let rows: Vec<Vec<u32>> = (0..40).map(|i| vec![i % 4 + 1, (i + 1) % 4 + 1]).collect();
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
     let mut c = cluster(&[1, 2, 3, 4], &rows);
     for disk in [2, 3] {
         c.disks.get_mut(&DiskId(disk)).unwrap().candidate.weight = 300;
     }
-    rest(&mut c);
+    run_until_settled(&mut c);
 
     let now = c.now_ms;
     set_disk_state(&mut c, 4, DiskState::Down, now - 1);
@@ -573,7 +573,7 @@ fn nothing_is_evened_out_for_a_disk_that_was_just_lost() {
 }
 
 #[test]
-fn a_weight_of_zero_gives_everything_away() {
+fn zero_weight_disk_loses_all_slots() {
     let mut c = cluster(
         &[1, 2, 3, 4],
         &[&[1, 2], &[2, 1], &[1, 3], &[4, 1], &[3, 4]],
@@ -583,7 +583,7 @@ fn a_weight_of_zero_gives_everything_away() {
     for _ in 0..10 {
         let planned = plan(&c);
         apply(&mut c, &planned);
-        arrive(&mut c);
+        complete_moves(&mut c);
     }
 
     assert!(
@@ -596,7 +596,7 @@ fn a_weight_of_zero_gives_everything_away() {
 }
 
 /// Plans and completes moves until none are left, and returns their number.
-fn rest(snapshot: &mut Snapshot) -> usize {
+fn run_until_settled(snapshot: &mut Snapshot) -> usize {
     let mut count = 0;
     for _ in 0..1000 {
         let planned = plan(snapshot);
@@ -606,13 +606,13 @@ fn rest(snapshot: &mut Snapshot) -> usize {
 
         count += planned.moves.len();
         apply(snapshot, &planned);
-        arrive(snapshot);
+        complete_moves(snapshot);
     }
     panic!("plans do not come to an end");
 }
 
 #[test]
-fn a_paused_drain_begins_nothing_and_takes_nothing() {
+fn paused_drain_neither_moves_nor_receives_slots() {
     let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3]]);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     first.draining = true;
@@ -625,7 +625,7 @@ fn a_paused_drain_begins_nothing_and_takes_nothing() {
 
     c.disks.get_mut(&DiskId(1)).unwrap().drain_paused = false;
     set_disk_state(&mut c, 2, DiskState::Up, 0);
-    arrive(&mut c);
+    complete_moves(&mut c);
     assert_eq!(moved(&plan(&c)), [(0, 0, 1, 4, Reason::Drain)]);
 }
 
@@ -656,7 +656,7 @@ fn stalled_move_does_not_block_rebalancing() {
 }
 
 #[test]
-fn a_paused_drain_is_no_matter_of_balance() {
+fn rebalancing_skips_paused_drain() {
     let rows: Vec<Vec<u32>> = (0..30)
         .map(|i| vec![1 + i % 3, 1 + (i + 1) % 3, 4])
         .collect();
@@ -679,13 +679,13 @@ fn a_paused_drain_is_no_matter_of_balance() {
             return;
         }
         apply(&mut c, &planned);
-        arrive(&mut c);
+        complete_moves(&mut c);
     }
     panic!("balance does not end");
 }
 
 #[test]
-fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
+fn successor_gets_slots_if_zone_rule_allows() {
     // Disk 4 is an ordinary candidate. Disk 5 is the successor, and is in the same zone as disk 2.
     let mut c = cluster(&[1, 2, 3, 4, 2], &[&[1, 3, 4], &[1, 2, 3]]);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();

@@ -9,13 +9,13 @@ use wmall_dashboard::{capacity_page, plan_page};
 use wmall_insight::scenario::Scenario;
 use wmall_proto::insight::InsightQuery;
 
-use super::{Page, Refusal, Shared, Visitor, shown};
+use super::{ErrorPage, Page, Shared, Visitor, display_name};
 
 const PLAN_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn usage(State(dashboard): Shared, visitor: Visitor) -> Page {
-    let reader = shown(&dashboard.reader(&visitor)?);
-    let seen = dashboard.seen().await?;
+    let reader = display_name(&dashboard.authenticate(&visitor)?);
+    let seen = dashboard.latest_status().await?;
     Ok(Html(capacity_page(
         dashboard.head(&seen, &reader),
         &seen.usage,
@@ -27,9 +27,9 @@ pub(super) async fn plan(
     State(dashboard): Shared,
     RawQuery(query): RawQuery,
     visitor: Visitor,
-) -> Result<(StatusCode, Html<String>), Refusal> {
-    let reader = shown(&dashboard.reader(&visitor)?);
-    let seen = dashboard.seen().await?;
+) -> Result<(StatusCode, Html<String>), ErrorPage> {
+    let reader = display_name(&dashboard.authenticate(&visitor)?);
+    let seen = dashboard.latest_status().await?;
 
     let fields =
         Vec::from_iter(form_urlencoded::parse(query.unwrap_or_default().as_bytes()).into_owned());
@@ -38,7 +38,7 @@ pub(super) async fn plan(
         .iter()
         .try_for_each(|(option, text)| scenario.set(option, text));
     if !scenario.moves.is_empty() {
-        dashboard.operator(&visitor)?;
+        dashboard.authenticate_operator(&visitor)?;
     }
 
     let outcome = match parsed {

@@ -12,7 +12,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, tempfile::TempDir> for Builder 
     async fn build(&self) -> Result<(tempfile::TempDir, LogStore, Machine), StorageError<u64>> {
         let folder = tempfile::tempdir().unwrap();
         let log = LogStore::open(&folder.path().join("raft"), [1; 16], 1, "test").unwrap();
-        let store = crate::view::anew(&folder.path().join("view")).unwrap();
+        let store = crate::view::create_empty(&folder.path().join("view")).unwrap();
         let state = Arc::new(State::open(store).unwrap());
         let snapshots = SnapshotFolder::open(&folder.path().join("snapshots"), [1; 16]).unwrap();
         Ok((folder, log, Machine::new(state, Arc::new(snapshots))))
@@ -20,7 +20,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, tempfile::TempDir> for Builder 
 }
 
 #[test]
-fn openraft_s_own_storage_suite_passes() {
+fn openraft_storage_suite_passes() {
     Suite::test_all(Builder).unwrap();
 }
 
@@ -38,7 +38,7 @@ async fn append(log: &mut LogStore, entries: Vec<Entry>) {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_is_there_after_a_restart() {
+async fn acknowledged_writes_survive_restart() {
     let folder = tempfile::tempdir().unwrap();
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     let mut log = open();
@@ -66,7 +66,7 @@ async fn what_was_acknowledged_is_there_after_a_restart() {
 
 /// A saved commit position is ignored if the log does not reach it or a later leader replaced that entry.
 #[tokio::test]
-async fn what_is_committed_is_known_after_a_restart() {
+async fn commit_position_survives_restart() {
     let folder = tempfile::tempdir().unwrap();
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     let mut log = open();
@@ -74,11 +74,11 @@ async fn what_is_committed_is_known_after_a_restart() {
 
     append(&mut log, (1..=4).map(|i| entry(1, i, 100)).collect()).await;
     let [third, fourth, fifth] = [3, 4, 5].map(|i| entry(1, i, 0).log_id);
-    for (noted, believed) in [(third, Some(third)), (fifth, None), (fourth, Some(fourth))] {
-        log.save_committed(Some(noted)).await.unwrap();
+    for (saved, expected) in [(third, Some(third)), (fifth, None), (fourth, Some(fourth))] {
+        log.save_committed(Some(saved)).await.unwrap();
         drop(log);
         log = open();
-        assert_eq!(log.read_committed().await.unwrap(), believed);
+        assert_eq!(log.read_committed().await.unwrap(), expected);
     }
 
     log.truncate(fourth).await.unwrap();
@@ -90,7 +90,7 @@ async fn what_is_committed_is_known_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_retired_segment_takes_no_vote_with_it() {
+async fn vote_survives_segment_retirement() {
     let folder = tempfile::tempdir().unwrap();
     let mut log = LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     log.save_vote(&Vote::new(7, 1)).await.unwrap();
@@ -110,7 +110,7 @@ async fn a_retired_segment_takes_no_vote_with_it() {
 /// Flips a thousand single bits in the log's file, one at a time. The log must either fail to open or be
 /// unchanged. Silently losing an acknowledged entry would violate Raft's guarantees.
 #[tokio::test]
-async fn a_flipped_byte_is_refused_or_of_no_consequence() {
+async fn bit_flip_is_rejected_or_harmless() {
     let folder = tempfile::tempdir().unwrap();
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test");
     let mut log = open().unwrap();
@@ -154,11 +154,11 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
 
     let mut refused = 0;
     for flip in 0..1000usize {
-        let mut rotten = content.clone();
+        let mut corrupted = content.clone();
         // Use a prime step so that the flips cover every part of the file.
         let at = flip * 7919 % length;
-        rotten[at] ^= 1 << (flip % 8);
-        restore(&rotten);
+        corrupted[at] ^= 1 << (flip % 8);
+        restore(&corrupted);
 
         match open() {
             Ok(mut log) => {
@@ -184,7 +184,7 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
 
 /// The expected contents of the log after a sequence of steps.
 #[derive(Debug, Default, Clone, PartialEq)]
-struct Told {
+struct LogContents {
     vote: Option<Vote<u64>>,
     entries: BTreeMap<u64, Entry>,
     purged: Option<LogId<u64>>,
@@ -224,8 +224,10 @@ fn steps() -> Vec<Step> {
 fn open_simulated(disk: &SimDisk) -> Result<LogStore, LogStoreError> {
     LogStore::open_on(
         Arc::new(disk.clone()),
-        ([1; 16], |n| [n as u8; 16]),
-        (1, "test"),
+        [1; 16],
+        |n| [n as u8; 16],
+        1,
+        "test",
         4096,
         || (),
     )
@@ -233,15 +235,15 @@ fn open_simulated(disk: &SimDisk) -> Result<LogStore, LogStoreError> {
 
 /// Runs the steps until one fails. Returns the acknowledged state, and the state that the failed step would
 /// have produced.
-async fn history(disk: &SimDisk) -> (Told, Told) {
+async fn run_steps(disk: &SimDisk) -> (LogContents, LogContents) {
     use openraft::storage::RaftLogStorageExt;
-    let mut told = Told::default();
+    let mut acknowledged = LogContents::default();
     let Ok(mut log) = open_simulated(disk) else {
-        return (told.clone(), told);
+        return (acknowledged.clone(), acknowledged);
     };
 
     for step in steps() {
-        let mut next = told.clone();
+        let mut next = acknowledged.clone();
         let done = match step {
             Step::Vote(term) => {
                 next.vote = Some(Vote::new(term, 2));
@@ -257,10 +259,12 @@ async fn history(disk: &SimDisk) -> (Told, Told) {
             }
             Step::Truncate(from) => {
                 next.entries.split_off(&from);
-                log.truncate(told.entries[&from].log_id).await.is_ok()
+                log.truncate(acknowledged.entries[&from].log_id)
+                    .await
+                    .is_ok()
             }
             Step::Purge(up_to) => {
-                let last = told.entries[&up_to].log_id;
+                let last = acknowledged.entries[&up_to].log_id;
                 next.entries = next.entries.split_off(&(up_to + 1));
                 next.purged = Some(last);
                 log.purge(last).await.is_ok()
@@ -268,18 +272,18 @@ async fn history(disk: &SimDisk) -> (Told, Told) {
         };
 
         if !done {
-            return (told, next);
+            return (acknowledged, next);
         }
-        told = next;
+        acknowledged = next;
     }
 
-    (told.clone(), told)
+    (acknowledged.clone(), acknowledged)
 }
 
-async fn found(log: &mut LogStore) -> Told {
+async fn read_contents(log: &mut LogStore) -> LogContents {
     let entries = log.try_get_log_entries(..).await.unwrap();
     let entries = entries.into_iter().map(|e| (e.log_id.index, e)).collect();
-    Told {
+    LogContents {
         vote: log.read_vote().await.unwrap(),
         entries,
         purged: log.purged(),
@@ -287,20 +291,25 @@ async fn found(log: &mut LogStore) -> Told {
 }
 
 /// Asserts that the log holds everything acknowledged, plus at most all or part of the failed step.
-fn check(told: &Told, next: &Told, there: &Told, context: &str) {
+fn assert_recovered(
+    acknowledged: &LogContents,
+    next: &LogContents,
+    recovered: &LogContents,
+    context: &str,
+) {
     assert!(
-        [told.vote, next.vote].contains(&there.vote),
+        [acknowledged.vote, next.vote].contains(&recovered.vote),
         "{context}: {:?}",
-        there.vote
+        recovered.vote
     );
     assert!(
-        [told.purged, next.purged].contains(&there.purged),
+        [acknowledged.purged, next.purged].contains(&recovered.purged),
         "{context}: {:?}",
-        there.purged
+        recovered.purged
     );
 
-    for (index, entry) in &told.entries {
-        match there.entries.get(index) {
+    for (index, entry) in &acknowledged.entries {
+        match recovered.entries.get(index) {
             Some(found) => assert!(
                 found == entry || next.entries.get(index) == Some(found),
                 "{context}"
@@ -313,15 +322,15 @@ fn check(told: &Told, next: &Told, there: &Told, context: &str) {
     }
 
     let known = |(index, entry): (&u64, &Entry)| {
-        told.entries.get(index) == Some(entry) || next.entries.get(index) == Some(entry)
+        acknowledged.entries.get(index) == Some(entry) || next.entries.get(index) == Some(entry)
     };
     assert!(
-        there.entries.iter().all(known),
+        recovered.entries.iter().all(known),
         "{context}: {:?}",
-        there.entries.keys()
+        recovered.entries.keys()
     );
 
-    let indices: Vec<u64> = there.entries.keys().copied().collect();
+    let indices: Vec<u64> = recovered.entries.keys().copied().collect();
     assert!(
         indices.windows(2).all(|w| w[0] + 1 == w[1]),
         "{context}: a hole in {indices:?}"
@@ -332,11 +341,11 @@ fn check(told: &Told, next: &Told, there: &Told, context: &str) {
 /// turn. Everything acknowledged must survive, and the only other change allowed is all or part of the
 /// interrupted step.
 #[tokio::test]
-async fn a_power_cut_at_any_operation_breaks_no_promise_of_raft() {
+async fn acknowledged_writes_survive_any_power_cut() {
     let whole = SimDisk::new();
-    let (told, _) = history(&whole).await;
+    let (acknowledged, _) = run_steps(&whole).await;
     assert_eq!(
-        (told.entries.len(), told.vote),
+        (acknowledged.entries.len(), acknowledged.vote),
         (6, Some(Vote::new(7, 2))),
         "the history ends"
     );
@@ -349,18 +358,18 @@ async fn a_power_cut_at_any_operation_breaks_no_promise_of_raft() {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
             disk.fail_at(at, Fault::PowerCut);
-            let (told, next) = history(&disk).await;
+            let (acknowledged, next) = run_steps(&disk).await;
 
             let after = disk.crash(how, at);
             let context = format!("power cut at {at}, {how:?}");
             let mut log = open_simulated(&after).unwrap_or_else(|e| panic!("{context}: {e}"));
-            let there = found(&mut log).await;
-            check(&told, &next, &there, &context);
+            let recovered = read_contents(&mut log).await;
+            assert_recovered(&acknowledged, &next, &recovered, &context);
 
             drop(log);
             assert_eq!(
-                found(&mut open_simulated(&after).unwrap()).await,
-                there,
+                read_contents(&mut open_simulated(&after).unwrap()).await,
+                recovered,
                 "{context}: idempotent"
             );
         }
@@ -372,27 +381,28 @@ async fn a_power_cut_at_any_operation_breaks_no_promise_of_raft() {
 #[tokio::test]
 async fn failed_sync_stops_writes_and_unsynced_data_is_not_trusted() {
     let whole = SimDisk::new();
-    history(&whole).await;
+    run_steps(&whole).await;
     for at in 1..=whole.operations() {
         let disk = SimDisk::new();
         disk.fail_at(at, Fault::IoError);
-        let (told, next) = history(&disk).await;
+        let (acknowledged, next) = run_steps(&disk).await;
 
         let after = disk.killed();
         let mut log = open_simulated(&after).unwrap_or_else(|e| panic!("error at {at}: {e}"));
-        let there = found(&mut log).await;
-        check(&told, &next, &there, &format!("error at {at}"));
+        let recovered = read_contents(&mut log).await;
+        assert_recovered(&acknowledged, &next, &recovered, &format!("error at {at}"));
 
         drop(log);
-        let later = found(&mut open_simulated(&after.crash(Crash::Drop, at)).unwrap()).await;
-        assert_eq!(later, there, "error at {at}: believed and gone");
+        let later =
+            read_contents(&mut open_simulated(&after.crash(Crash::Drop, at)).unwrap()).await;
+        assert_eq!(later, recovered, "error at {at}: believed and gone");
     }
 }
 
 /// A restarted leader must win a new election. Otherwise openraft would resume the old term, and
 /// reads could be served from a lagging state database.
 #[tokio::test]
-async fn a_leader_that_restarts_does_not_lead() {
+async fn restarted_leader_steps_down() {
     let folder = tempfile::tempdir().unwrap();
     let open = |id| LogStore::open(folder.path(), [1; 16], id, "test").unwrap();
     open(1).save_vote(&Vote::new_committed(5, 1)).await.unwrap();
@@ -410,7 +420,7 @@ async fn a_leader_that_restarts_does_not_lead() {
 }
 
 #[tokio::test]
-async fn a_log_takes_no_entry_over_a_gap() {
+async fn non_consecutive_append_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let (_published, seen) = watch::channel(Some(0));
     let mut log = LogStore::open(folder.path(), [1; 16], 1, "test")
@@ -434,7 +444,7 @@ async fn a_log_takes_no_entry_over_a_gap() {
 /// A snapshot that is being received covers the log only once it is durable. A crash before that leaves the
 /// log intact.
 #[tokio::test]
-async fn a_log_is_purged_behind_a_snapshot_that_is_durable_and_not_before() {
+async fn purge_waits_for_durable_snapshot() {
     let folder = tempfile::tempdir().unwrap();
     let (published, seen) = watch::channel(Some(0));
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();

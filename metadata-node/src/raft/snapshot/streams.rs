@@ -6,12 +6,12 @@ use std::io::{self, Read, Write};
 const SYNC_BYTES: usize = 32 << 20;
 
 /// A reader or writer that hashes all bytes that pass through it.
-pub(super) struct Hashing<T> {
+pub(super) struct HashingStream<T> {
     pub(super) inner: T,
     pub(super) hasher: blake3::Hasher,
 }
 
-impl<W: Write> Write for Hashing<W> {
+impl<W: Write> Write for HashingStream<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let n = self.inner.write(bytes)?;
         self.hasher.update(&bytes[..n]);
@@ -23,7 +23,7 @@ impl<W: Write> Write for Hashing<W> {
     }
 }
 
-impl<R: Read> Read for Hashing<R> {
+impl<R: Read> Read for HashingStream<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let n = self.inner.read(buffer)?;
         self.hasher.update(&buffer[..n]);
@@ -32,18 +32,18 @@ impl<R: Read> Read for Hashing<R> {
 }
 
 /// A file that is synced as it grows. One sync of gigabytes would delay the syncs of the Raft log.
-pub(super) struct Syncing {
+pub(super) struct SyncingFile {
     pub(super) file: File,
     unsynced: usize,
 }
 
-impl Syncing {
+impl SyncingFile {
     pub(super) fn new(file: File) -> Self {
         Self { file, unsynced: 0 }
     }
 }
 
-impl Write for Syncing {
+impl Write for SyncingFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.unsynced >= SYNC_BYTES {
             self.flush()?;

@@ -97,7 +97,7 @@ fn truncated_snapshot_is_skipped() {
 /// Flips a thousand single bits, one at a time. The snapshot must be skipped in favour of the previous one,
 /// and must fail verification.
 #[test]
-fn a_flipped_byte_in_a_snapshot_is_never_believed() {
+fn snapshot_with_flipped_bit_is_rejected() {
     let (folder, _, first, second) = two_snapshots();
     let path = folder.path().join(&second.snapshot_id);
     let mut content = fs::read(&path).unwrap();
@@ -124,7 +124,7 @@ fn a_flipped_byte_in_a_snapshot_is_never_believed() {
 fn manual_applying_beside_a_dump_of_many_users() {
     let users: u64 = std::env::var("WMALL_USERS").map_or(1_000_000, |n| n.parse().unwrap());
     let folder = tempfile::tempdir().unwrap();
-    let store = |name| crate::view::anew(&folder.path().join(name)).unwrap();
+    let store = |name| crate::view::create_empty(&folder.path().join(name)).unwrap();
     let state = State::open(store("view")).unwrap();
     let put = |index: u64| {
         let begun = Instant::now();
@@ -153,17 +153,23 @@ fn manual_applying_beside_a_dump_of_many_users() {
         (beside, dump.join().unwrap())
     });
 
-    let told = |of: &mut Vec<Duration>| {
-        of.sort_unstable();
-        let p50 = of[of.len() / 2];
-        let p99 = of[of.len() * 99 / 100];
-        format!("p50 {p50:?}, p99 {p99:?}, longest {:?}", of[of.len() - 1])
+    let percentiles = |latencies: &mut Vec<Duration>| {
+        latencies.sort_unstable();
+        let p50 = latencies[latencies.len() / 2];
+        let p99 = latencies[latencies.len() * 99 / 100];
+        format!(
+            "p50 {p50:?}, p99 {p99:?}, longest {:?}",
+            latencies[latencies.len() - 1]
+        )
     };
-    println!("an entry of {USERS} users alone: {}", told(&mut alone));
+    println!(
+        "an entry of {USERS} users alone: {}",
+        percentiles(&mut alone)
+    );
     println!(
         "{} entries beside a dump of {took:?}: {}",
         beside.len(),
-        told(&mut beside)
+        percentiles(&mut beside)
     );
 
     let copy = State::open(store("copy")).unwrap();

@@ -35,7 +35,7 @@ pub(crate) struct TypicalWeights {
 
 impl TypicalWeights {
     /// Computes the typical weights from the disks with non-zero weight on all nodes except `node`.
-    pub(crate) fn beside(node: &NodeName, topology: &Topology) -> Self {
+    pub(crate) fn excluding(node: &NodeName, topology: &Topology) -> Self {
         let mut others: BTreeMap<&NodeName, (u64, u64)> = BTreeMap::new();
         for disk in topology
             .disks
@@ -47,31 +47,37 @@ impl TypicalWeights {
             *sum += u64::from(disk.weight);
         }
 
-        let disk =
-            usual(others.values().map(|(largest, _)| *largest)).unwrap_or(DEFAULT_DISK_WEIGHT);
+        let disk = largest_typical(others.values().map(|(largest, _)| *largest))
+            .unwrap_or(DEFAULT_DISK_WEIGHT);
         Self {
             disk,
-            node: usual(others.values().map(|(_, sum)| *sum)),
+            node: largest_typical(others.values().map(|(_, sum)| *sum)),
         }
     }
 
-    /// Returns the weight granted to a disk that requests `asked`, and whether the request stays pending.
+    /// Returns the weight granted to a disk that requests `requested`, and whether the request stays pending.
     ///
-    /// `of_others` is the total weight of the node's other disks. `present` is the disk's current weight, if
+    /// `other_disks_weight` is the total weight of the node's other disks. `present` is the disk's current weight, if
     /// it is already registered.
-    pub(crate) fn admit(&self, asked: u32, of_others: u64, present: Option<u32>) -> (u32, bool) {
-        let most = self.node.map_or(u64::MAX, |node| {
-            (node * NODE_FACTOR).saturating_sub(of_others)
+    pub(crate) fn admit(
+        &self,
+        requested: u32,
+        other_disks_weight: u64,
+        present: Option<u32>,
+    ) -> (u32, bool) {
+        let node_headroom = self.node.map_or(u64::MAX, |node| {
+            (node * NODE_FACTOR).saturating_sub(other_disks_weight)
         });
-        let within = u64::from(asked) <= (self.disk * DISK_FACTOR).min(most);
+        let within = u64::from(requested) <= (self.disk * DISK_FACTOR).min(node_headroom);
 
         match present {
             // Lowering the weight attracts no data.
-            Some(present) if asked <= present => (asked, false),
-            _ if within => (asked, false),
+            Some(present) if requested <= present => (requested, false),
+            _ if within => (requested, false),
             Some(present) => (present, true),
             None => (
-                u32::try_from(self.disk.min(most).min(u64::from(asked))).unwrap_or(asked),
+                u32::try_from(self.disk.min(node_headroom).min(u64::from(requested)))
+                    .unwrap_or(requested),
                 true,
             ),
         }
@@ -79,11 +85,11 @@ impl TypicalWeights {
 }
 
 /// Returns the largest value after discarding the top outliers, or `None` if there are no values.
-fn usual(values: impl Iterator<Item = u64>) -> Option<u64> {
+fn largest_typical(values: impl Iterator<Item = u64>) -> Option<u64> {
     let mut values: Vec<u64> = values.collect();
     values.sort_unstable();
-    let unusual = values.len() / OUTLIER_DIVISOR;
-    values.iter().rev().nth(unusual).copied()
+    let outliers = values.len() / OUTLIER_DIVISOR;
+    values.iter().rev().nth(outliers).copied()
 }
 
 /// Returns whether adding `zone` for this node would change how many slots of a replica set each zone may
@@ -122,7 +128,7 @@ pub(crate) fn check_disks(
         ));
     }
 
-    let known: BTreeSet<&str> = of_node(topology, &registration.node)
+    let known: BTreeSet<&str> = disks_of_node(topology, &registration.node)
         .map(|d| d.name.as_str())
         .collect();
     let named: BTreeSet<&str> = registration.disks.iter().map(|d| d.name.as_str()).collect();
@@ -155,7 +161,7 @@ pub(crate) fn check_disks(
     Ok(())
 }
 
-pub(crate) fn of_node<'a>(
+pub(crate) fn disks_of_node<'a>(
     topology: &'a Topology,
     node: &'a NodeName,
 ) -> impl Iterator<Item = &'a DiskInfo> {
@@ -180,17 +186,17 @@ mod tests {
 
     #[test]
     fn typical_weight_ignores_the_largest_quarter() {
-        assert_eq!(usual([].into_iter()), None);
-        assert_eq!(usual([7].into_iter()), Some(7));
+        assert_eq!(largest_typical([].into_iter()), None);
+        assert_eq!(largest_typical([7].into_iter()), Some(7));
         assert_eq!(
-            usual([100, 900, 100].into_iter()),
+            largest_typical([100, 900, 100].into_iter()),
             Some(900),
             "one of three is no exception"
         );
-        assert_eq!(usual([100, 900, 100, 100].into_iter()), Some(100));
+        assert_eq!(largest_typical([100, 900, 100, 100].into_iter()), Some(100));
         // Two outliers cannot raise the limit for each other.
         assert_eq!(
-            usual([100, 100, 100, 100, 100, 100, 200, 400].into_iter()),
+            largest_typical([100, 100, 100, 100, 100, 100, 200, 400].into_iter()),
             Some(100)
         );
     }

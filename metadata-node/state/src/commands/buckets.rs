@@ -12,7 +12,7 @@ use crate::keys;
 /// Maximum number of noncurrent versions deleted per step of a bucket removal. Each may release a whole file.
 const VERSIONS_PER_STEP: usize = 256;
 /// Upper bound on how long clients cache a bucket's pool, in milliseconds.
-const CACHED_MS: u64 = 60_000;
+const POOL_CACHE_MS: u64 = 60_000;
 
 impl Context<'_> {
     pub(crate) fn create_bucket(
@@ -43,9 +43,9 @@ impl Context<'_> {
 
         let key = keys::bucket(&bucket.name);
         match self.txn.get::<Bucket>(&key)? {
-            Some(there) if there.removing => {
+            Some(existing) if existing.removing => {
                 let name = &bucket.name;
-                let left = there.trash;
+                let left = existing.trash;
                 let reason = format!(
                     "bucket {name} is still being removed: {left} removed objects remain to be purged"
                 );
@@ -79,7 +79,7 @@ impl Context<'_> {
 
         // An upload that began before the bucket moved can still commit.
         let is_previous = |(previous, left_ms): (PoolId, u64)| {
-            previous == pool && left_ms + CACHED_MS >= self.derived.counters.fenced_before_ms
+            previous == pool && left_ms + POOL_CACHE_MS >= self.derived.counters.fenced_before_ms
         };
         if bucket.pool == pool
             || self
@@ -123,7 +123,7 @@ impl Context<'_> {
                 .block
                 .is_some_and(|block| block.rejects_public)
         {
-            return Err(super::settings::blocked(name));
+            return Err(super::settings::public_access_blocked(name));
         }
 
         if public {
@@ -229,7 +229,7 @@ impl Context<'_> {
             .first_under(&keys::histories(name), VERSIONS_PER_STEP)?;
         for key in &markers {
             if let Some(((_, object, _), entry)) = keys::parse_trash(key).zip(self.txn.get(key)?) {
-                self.list_entry(name, &object, entry, false)?;
+                self.set_entry_listed(name, &object, entry, false)?;
                 self.txn.remove(keys::null_entry(name, &object));
             }
         }

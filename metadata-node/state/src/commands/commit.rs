@@ -43,12 +43,15 @@ pub(crate) struct CheckedChunk {
     /// Disks whose pieces the commit relies on.
     counted: Vec<DiskId>,
     /// Number of times the chunk occurs in the commit.
-    pub(crate) places: u64,
+    pub(crate) occurrences: u64,
 }
 
 impl CheckedChunk {
-    pub(crate) fn with_occurrences(self, places: u64) -> Self {
-        Self { places, ..self }
+    pub(crate) fn with_occurrences(self, occurrences: u64) -> Self {
+        Self {
+            occurrences,
+            ..self
+        }
     }
 }
 
@@ -95,8 +98,8 @@ impl Context<'_> {
             return Ok(Response::NeedChunks(vec![part.block]));
         }
 
-        let judged = match self.validate_chunks(file.pool, &chunks, file.ack)? {
-            CommitCheck::Good(judged) => judged,
+        let checked = match self.validate_chunks(file.pool, &chunks, file.ack)? {
+            CommitCheck::Good(checked) => checked,
             CommitCheck::Need(chunks) => return Ok(Response::NeedChunks(chunks)),
         };
 
@@ -108,9 +111,9 @@ impl Context<'_> {
         };
         if let Some(place) = &file.object {
             let bucket = self.bucket_in(&place.0, file.pool)?;
-            let counts =
+            let is_charged =
                 |part: &&StagedPart| part.bucket.as_ref().is_some_and(|b| b.1 == bucket.made_at);
-            let staged: u64 = parts.iter().filter(counts).map(StagedPart::bytes).sum();
+            let staged: u64 = parts.iter().filter(is_charged).map(StagedPart::bytes).sum();
             self.check_naming(place, &file, annotation.as_ref(), staged + shared)?;
         }
 
@@ -124,8 +127,9 @@ impl Context<'_> {
         let (new_file, tickets) = self.write_file(
             &file,
             root,
-            (lists, rest),
-            judged,
+            lists,
+            rest,
+            checked,
             file.object.is_none() && !is_move && !is_repair,
         )?;
 
@@ -197,7 +201,7 @@ impl Context<'_> {
     ) -> Result<(), Refusal> {
         match annotation {
             Some((Purpose::Part(id, number), _)) => {
-                return self.check_part(place, (id, *number), file.size - staged);
+                return self.check_part(place, id, *number, file.size - staged);
             }
             Some((Purpose::Completion(id), _)) => staged += self.open_multipart(place, id)?.bytes,
             Some((Purpose::Copy { origin, .. }, _)) => {
@@ -208,7 +212,7 @@ impl Context<'_> {
             Some((Purpose::Object | Purpose::Move { .. } | Purpose::Repair, _)) | None => {}
         }
 
-        self.check_set_name(place, file.condition, (&file.id, file.size), (0, staged))?;
+        self.check_set_name(place, file.condition, &file.id, file.size, (0, staged))?;
         annotation.map_or(Ok(()), |(_, attributes)| {
             self.check_attributes(place, attributes)
         })
@@ -224,7 +228,7 @@ impl Context<'_> {
         shared: u64,
     ) -> Result<(), Refusal> {
         if let Some((Purpose::Part(id, number), attributes)) = annotation {
-            return self.add_part(place, (&id, number), file, attributes);
+            return self.add_part(place, &id, number, file, attributes);
         }
         if let Some((
             Purpose::Copy {
@@ -243,7 +247,7 @@ impl Context<'_> {
             );
         }
 
-        self.point(place, file.id, file.size, shared)?;
+        self.set_name_target(place, file.id, file.size, shared)?;
         let Some((purpose, attributes)) = annotation else {
             return Ok(());
         };
@@ -285,9 +289,9 @@ impl Context<'_> {
         chunks: &[PromisedChunk],
         ack: Ack,
     ) -> Result<CommitCheck, Refusal> {
-        let mut judged = Vec::with_capacity(chunks.len());
+        let mut checked = Vec::with_capacity(chunks.len());
         let mut need = Vec::new();
-        for (chunk, places) in distinct(chunks)? {
+        for (chunk, occurrences) in distinct_chunks(chunks)? {
             let found = if chunk.promises.is_empty() {
                 self.validate_claimed_chunk(pool, chunk)?
             } else if chunk.row_version < self.derived.counters.rows_from {
@@ -297,7 +301,7 @@ impl Context<'_> {
                 Some(self.validate_pieces(pool, chunk, ack)?)
             };
             match found {
-                Some(found) => judged.push(found.with_occurrences(places)),
+                Some(found) => checked.push(found.with_occurrences(occurrences)),
                 // The response is cached, so keep it short. The client resends all chunks anyway.
                 None if need.len() < MAX_NEEDED => need.push(chunk.id),
                 None => {}
@@ -305,7 +309,7 @@ impl Context<'_> {
         }
 
         Ok(if need.is_empty() {
-            CommitCheck::Good(judged)
+            CommitCheck::Good(checked)
         } else {
             CommitCheck::Need(need)
         })
@@ -363,7 +367,7 @@ impl Context<'_> {
             held,
             former,
             counted,
-            places: 1,
+            occurrences: 1,
         };
         Ok(readable.then_some(known))
     }
@@ -385,7 +389,7 @@ impl Context<'_> {
             .row_of(pool, &chunk.id)
             .ok_or_else(|| RpcError::internal("the pool has no replica set for the chunk"))?;
 
-        let promised = |slot: u8, disk: DiskId| {
+        let has_receipt = |slot: u8, disk: DiskId| {
             chunk.promises.iter().any(|p| {
                 p.slot == slot
                     && p.disk == disk
@@ -396,10 +400,10 @@ impl Context<'_> {
                         .is_some_and(|d| d.incarnation == p.incarnation)
             })
         };
-        let stands = |slot: u8| promised(slot, row.slots[usize::from(slot)]);
+        let is_held = |slot: u8| has_receipt(slot, row.slots[usize::from(slot)]);
         let (held, missing): (Vec<u8>, Vec<u8>) =
-            (0..row.slots.len() as u8).partition(|&slot| stands(slot));
-        self.check_digests((pool, table.pool.scheme), &chunk.id, &chunk.digests, &held)?;
+            (0..row.slots.len() as u8).partition(|&slot| is_held(slot));
+        self.check_digests(pool, table.pool.scheme, &chunk.id, &chunk.digests, &held)?;
 
         // An upload that started before a move has a receipt from the source. The source keeps its pieces
         // until the slot's new disk has them.
@@ -407,7 +411,7 @@ impl Context<'_> {
             row.sources[usize::from(*slot)]
                 .iter()
                 .map(|s| s.disk)
-                .find(|disk| promised(*slot, *disk))
+                .find(|disk| has_receipt(*slot, *disk))
         };
         let counted = held.iter().map(|slot| row.slots[usize::from(*slot)]);
         let mut counted: Vec<DiskId> = counted
@@ -433,13 +437,15 @@ impl Context<'_> {
                     .is_some_and(|d| !nodes.contains(&d.node))
             };
 
-            let had = chunk
+            let receipt = chunk
                 .promises
                 .iter()
-                .find(|p| p.slot == slot && promised(slot, p.disk) && fits(p.disk));
-            if let Some(had) = had.filter(|_| row.sources[usize::from(slot)].len() < MAX_SOURCES) {
-                counted.push(had.disk);
-                former.push((slot, had.disk));
+                .find(|p| p.slot == slot && has_receipt(slot, p.disk) && fits(p.disk));
+            if let Some(receipt) =
+                receipt.filter(|_| row.sources[usize::from(slot)].len() < MAX_SOURCES)
+            {
+                counted.push(receipt.disk);
+                former.push((slot, receipt.disk));
             }
         }
 
@@ -491,7 +497,7 @@ impl Context<'_> {
             held,
             former,
             counted,
-            places: 1,
+            occurrences: 1,
         })
     }
 
@@ -523,7 +529,7 @@ impl Context<'_> {
             held,
             former,
             counted,
-            places: 1,
+            occurrences: 1,
         })
     }
 
@@ -533,8 +539,9 @@ impl Context<'_> {
         &mut self,
         file: &FileCommit,
         merkle_root: [u8; 32],
-        (parts, rest): (Vec<u64>, Vec<ChunkId>),
-        judged: Vec<CheckedChunk>,
+        parts: Vec<u64>,
+        rest: Vec<ChunkId>,
+        checked: Vec<CheckedChunk>,
         pins: bool,
     ) -> Result<(bool, u32), Refusal> {
         let key = keys::file(&file.id);
@@ -545,8 +552,8 @@ impl Context<'_> {
             .is_none_or(|b| !b.record.pools.contains(&file.pool));
 
         let mut tickets = 0;
-        for chunk in judged {
-            let places = if new_in_pool { chunk.places } else { 0 };
+        for chunk in checked {
+            let places = if new_in_pool { chunk.occurrences } else { 0 };
             tickets += self.write_chunk(file.pool, chunk, places)?;
         }
 
@@ -607,32 +614,32 @@ impl Context<'_> {
     pub(crate) fn write_chunk(
         &mut self,
         pool: PoolId,
-        judged: CheckedChunk,
+        checked: CheckedChunk,
         references: u64,
     ) -> Result<u32, Refusal> {
-        let key = keys::chunk(pool, &judged.chunk);
+        let key = keys::chunk(pool, &checked.chunk);
         let stored: Option<ChunkRecord> = self.txn.get(&key)?;
         let mut tickets = 0;
 
         if stored.is_none() {
-            let count = self.derived.groups.entry(judged.group).or_insert(0);
+            let count = self.derived.groups.entry(checked.group).or_insert(0);
             *count += 1;
             let count = *count;
             self.txn
-                .put(keys::group_count(judged.group.0, judged.group.1), &count);
+                .put(keys::group_count(checked.group.0, checked.group.1), &count);
             let counters = self.derived.counters.pools.entry(pool).or_default();
             counters.chunks += 1;
-            counters.bytes += u64::from(judged.length);
+            counters.bytes += u64::from(checked.length);
 
-            if !judged.digests.is_empty() {
+            if !checked.digests.is_empty() {
                 self.txn
-                    .put(keys::digests(pool, &judged.chunk), &judged.digests);
+                    .put(keys::digests(pool, &checked.chunk), &checked.digests);
             }
 
-            for &(slot, disk) in &judged.former {
-                self.adopt_source(judged.group, slot, disk);
+            for &(slot, disk) in &checked.former {
+                self.adopt_source(checked.group, slot, disk);
             }
-            for &slot in &judged.missing {
+            for &slot in &checked.missing {
                 let ticket = Ticket {
                     slot,
                     since: self.index,
@@ -641,11 +648,11 @@ impl Context<'_> {
                 let row = self
                     .derived
                     .topology
-                    .row_of(pool, &judged.chunk)
+                    .row_of(pool, &checked.chunk)
                     .map(|(_, row)| row);
                 let disk = row.and_then(|row| row.slots.get(usize::from(slot)).copied());
                 if let Some(disk) = disk {
-                    let new = self.open_ticket(judged.group, disk, &judged.chunk, ticket)?;
+                    let new = self.open_ticket(checked.group, disk, &checked.chunk, ticket)?;
                     tickets += u32::from(new);
                 }
             }
@@ -654,33 +661,33 @@ impl Context<'_> {
         // A new receipt closes the ticket for a missed write. It does not close a ticket for a bad piece,
         // which may have been found after the receipt was issued; only the disk can. A new chunk has no
         // tickets to close.
-        for &slot in judged.held.iter().filter(|_| stored.is_some()) {
-            let digest = judged
+        for &slot in checked.held.iter().filter(|_| stored.is_some()) {
+            let digest = checked
                 .digests
                 .get(usize::from(slot))
-                .unwrap_or(&judged.chunk.0);
-            if self.learn_digest(pool, &judged.chunk, slot, digest)? {
-                self.close_ticket_of_slot(judged.group, &judged.chunk, slot)?;
+                .unwrap_or(&checked.chunk.0);
+            if self.learn_digest(pool, &checked.chunk, slot, digest)? {
+                self.close_ticket_of_slot(checked.group, &checked.chunk, slot)?;
             }
         }
 
         let mut record = stored.unwrap_or(ChunkRecord {
-            length: judged.length,
+            length: checked.length,
             references: 0,
             committed_at: self.index,
             condemned: None,
         });
-        self.clear_condemned(pool, &judged.chunk, &mut record);
+        self.clear_condemned(pool, &checked.chunk, &mut record);
         record.references = record.references.saturating_add(references);
         self.txn.put(key, &record);
 
         let chunk = PoolChunk {
             pool,
-            chunk: judged.chunk,
+            chunk: checked.chunk,
         };
         self.feed.push(FeedItem::Committed {
             chunk,
-            counted: judged.counted,
+            counted: checked.counted,
         });
         Ok(tickets)
     }
@@ -724,12 +731,12 @@ fn check_manifest(
 /// Deduplicates chunks, in order of first occurrence, and returns each with its number of occurrences. Among
 /// duplicates, prefers the one with receipts for the latest replica set version, then the one with the most
 /// receipts.
-fn distinct(chunks: &[PromisedChunk]) -> Result<Vec<(&PromisedChunk, u64)>, RpcError> {
-    let mut at = BTreeMap::new();
+fn distinct_chunks(chunks: &[PromisedChunk]) -> Result<Vec<(&PromisedChunk, u64)>, RpcError> {
+    let mut position_by_id = BTreeMap::new();
     let mut all = Vec::<(&PromisedChunk, u64)>::new();
     for chunk in chunks {
-        let number = *at.entry(chunk.id).or_insert(all.len());
-        let Some((best, places)) = all.get_mut(number) else {
+        let number = *position_by_id.entry(chunk.id).or_insert(all.len());
+        let Some((best, occurrences)) = all.get_mut(number) else {
             all.push((chunk, 1));
             continue;
         };
@@ -748,7 +755,7 @@ fn distinct(chunks: &[PromisedChunk]) -> Result<Vec<(&PromisedChunk, u64)>, RpcE
                 chunk.promises.len(),
             )
         };
-        *places += 1;
+        *occurrences += 1;
         if weight(chunk) > weight(best) {
             *best = chunk;
         }

@@ -9,7 +9,7 @@ use wmall_proto::versions::{KEPT_MS, VersionId, VersionOutcome};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 
 use super::buckets::check_quota;
-use super::names::Fate;
+use super::names::ObjectDisposition;
 use crate::command::FileCommit;
 use crate::context::{Context, Refusal, exists};
 use crate::history::{HistoryEntry, check_retention, highest_origin};
@@ -17,12 +17,16 @@ use crate::keys;
 
 impl Context<'_> {
     /// Returns the lowest origin with which a copy becomes a name's latest version.
-    fn least_latest_origin(&self, bucket: &BucketName, name: &ObjectName) -> Result<u64, Refusal> {
+    fn min_origin_for_latest(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<u64, Refusal> {
         let key = keys::object(bucket, name);
         let latest = match self.txn.get::<ObjectRecord>(&key)? {
             Some(current) => {
                 self.txn
-                    .number_on_top(bucket, name, self.txn.origin(&key, &current)?)?
+                    .number_above_history(bucket, name, self.txn.origin(&key, &current)?)?
             }
             None => self
                 .txn
@@ -53,7 +57,7 @@ impl Context<'_> {
             return Ok(true);
         }
 
-        let least = self.least_latest_origin(bucket, name)?;
+        let least = self.min_origin_for_latest(bucket, name)?;
         if least > highest_origin(self.date_ms()) {
             let reason = format!(
                 "the version ids of {bucket}/{name} do not follow the clock, so a copy has no place among them"
@@ -112,7 +116,7 @@ impl Context<'_> {
             self.insert_version(bucket, name, file, origin)?
         } else {
             let key = keys::object(bucket, name);
-            self.point(place, file.id, file.size, shared)?;
+            self.set_name_target(place, file.id, file.size, shared)?;
             self.txn.put(keys::origin(&key), &origin);
             key
         };
@@ -131,7 +135,7 @@ impl Context<'_> {
         file: &FileCommit,
         origin: u64,
     ) -> Result<Vec<u8>, Refusal> {
-        let is_latest = origin >= self.least_latest_origin(bucket, name)?;
+        let is_latest = origin >= self.min_origin_for_latest(bucket, name)?;
         if is_latest {
             self.make_noncurrent(bucket, name)?;
         }
@@ -153,7 +157,7 @@ impl Context<'_> {
             due_ms: KEPT_MS,
         };
         let mut record = self.bucket(bucket)?;
-        let key = self.add_version(&mut record, name, id, &kept, Fate::Kept)?;
+        let key = self.add_version(&mut record, name, id, &kept, ObjectDisposition::Kept)?;
         self.txn.put(keys::bucket(bucket), &record);
         self.label_version(bucket, &key, id)?;
 
@@ -166,7 +170,7 @@ impl Context<'_> {
 
     fn make_noncurrent(&mut self, bucket: &BucketName, name: &ObjectName) -> Result<(), Refusal> {
         match self.txn.get(&keys::object(bucket, name))? {
-            Some(current) => self.unlink(bucket, name, current, Fate::Kept),
+            Some(current) => self.unlink(bucket, name, current, ObjectDisposition::Kept),
             None => Ok(()),
         }
     }
@@ -199,7 +203,7 @@ impl Context<'_> {
             id,
             marker_ms: Some(self.date_ms()),
         };
-        self.list_entry(bucket, name, entry, true)?;
+        self.set_entry_listed(bucket, name, entry, true)?;
         Ok(VersionOutcome {
             id: Some(id),
             is_marker: true,

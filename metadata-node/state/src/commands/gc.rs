@@ -16,7 +16,7 @@ use wmall_proto::{ChunkId, DiskId, FileId, PoolId, UploadId};
 use crate::command::{CondemnedChunk, Due};
 use crate::context::{Context, Outcome};
 use crate::derived::Derived;
-use crate::file_pools::Placement;
+use crate::file_pools::PoolByBucket;
 use crate::lists::{StoredFile, list_lengths};
 use crate::txn::decode;
 use crate::{State, keys};
@@ -74,7 +74,11 @@ impl Context<'_> {
         }
 
         self.txn.remove(key);
-        if self.txn.get::<Placement>(&keys::placement(id))?.is_some() {
+        if self
+            .txn
+            .get::<PoolByBucket>(&keys::placement(id))?
+            .is_some()
+        {
             self.txn.remove(keys::placement(id));
         }
         lower(&mut self.derived.counters.files, 1);
@@ -85,12 +89,12 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Removes `places` references from a chunk, and condemns it if none are left.
+    /// Removes `count` references from a chunk, and condemns it if none are left.
     pub(crate) fn release_chunk(
         &mut self,
         pool: PoolId,
         chunk: &ChunkId,
-        places: u64,
+        count: u64,
     ) -> Result<(), StoreError> {
         let key = keys::chunk(pool, chunk);
         let Some(mut record) = self.txn.get::<ChunkRecord>(&key)? else {
@@ -102,7 +106,7 @@ impl Context<'_> {
             return Ok(());
         };
 
-        lower(&mut record.references, places);
+        lower(&mut record.references, count);
         if record.references == 0 && record.condemned.is_none() {
             record.condemned = Some(Condemned {
                 at: self.index,
@@ -192,7 +196,7 @@ impl Context<'_> {
 impl State {
     /// Returns the items that have expired by `now_ms`, each with its expiry time.
     pub fn due(&self, now_ms: u64, limit: usize) -> Result<Vec<(u64, Due)>, StoreError> {
-        let _one_index = self.read();
+        let _read_guard = self.read();
         let page = self.store.scan(keys::DUE, None, limit)?;
         let due = page.iter().filter_map(|(key, _)| keys::parse_due(key));
         Ok(due.take_while(|(at, _)| *at <= now_ms).collect())
@@ -204,7 +208,7 @@ impl State {
         up_to_ms: u64,
         limit: usize,
     ) -> Result<Vec<CondemnedChunk>, StoreError> {
-        let _one_index = self.read();
+        let _read_guard = self.read();
         let mut chunks = Vec::new();
         for (key, value) in self.store.scan(keys::CONDEMNED, None, limit)? {
             let Some((since, pool, chunk)) = keys::parse_condemned(&key) else {

@@ -17,13 +17,13 @@ use crate::keys;
 
 /// Key prefixes of the records that refer to a file, in scan order: parts, objects and noncurrent
 /// versions.
-const KINDS: [u8; 3] = *b"Pox";
+const REFERRER_PREFIXES: [u8; 3] = *b"Pox";
 /// Maximum number of records indexed per step.
-const STEP: usize = 1000;
+const RECORDS_PER_STEP: usize = 1000;
 
 /// The stored settings for read grants, and the progress of building the reference index.
 #[derive(Encode, Decode)]
-pub(crate) struct Policy {
+pub(crate) struct GrantPolicy {
     /// Whether read grants should be enforced.
     pub(crate) is_wanted: bool,
     /// The secret for grant keys. `None` until the leader has proposed it.
@@ -35,7 +35,7 @@ pub(crate) struct Policy {
 }
 
 impl Context<'_> {
-    fn policy(&self) -> Result<Option<Policy>, StoreError> {
+    fn grant_policy(&self) -> Result<Option<GrantPolicy>, StoreError> {
         self.txn.get(keys::GRANTS)
     }
 
@@ -44,10 +44,10 @@ impl Context<'_> {
             self.start_indexing()?;
         }
 
-        if let Some(policy) = self.policy()? {
+        if let Some(policy) = self.grant_policy()? {
             self.txn.put(
                 keys::GRANTS.to_vec(),
-                &Policy {
+                &GrantPolicy {
                     is_wanted,
                     epoch: policy.epoch + 1,
                     ..policy
@@ -59,14 +59,14 @@ impl Context<'_> {
 
     /// Starts maintaining the reference index. Both read grants and moves between pools need it.
     pub(crate) fn start_indexing(&mut self) -> Result<(), StoreError> {
-        if self.policy()?.is_none() {
+        if self.grant_policy()?.is_none() {
             self.txn.put(
                 keys::GRANTS.to_vec(),
-                &Policy {
+                &GrantPolicy {
                     is_wanted: false,
                     secret: None,
                     epoch: 0,
-                    cursor: Some(KINDS[..1].to_vec()),
+                    cursor: Some(REFERRER_PREFIXES[..1].to_vec()),
                 },
             );
         }
@@ -74,15 +74,17 @@ impl Context<'_> {
     }
 
     pub(crate) fn is_indexed(&self) -> Result<bool, StoreError> {
-        Ok(self.policy()?.is_some_and(|policy| policy.cursor.is_none()))
+        Ok(self
+            .grant_policy()?
+            .is_some_and(|policy| policy.cursor.is_none()))
     }
 
     /// Voids all grants by changing their key.
     pub(crate) fn void_grants(&mut self) -> Result<(), StoreError> {
-        if let Some(policy) = self.policy()? {
+        if let Some(policy) = self.grant_policy()? {
             self.txn.put(
                 keys::GRANTS.to_vec(),
-                &Policy {
+                &GrantPolicy {
                     epoch: policy.epoch + 1,
                     ..policy
                 },
@@ -94,11 +96,15 @@ impl Context<'_> {
     /// Records that the record under the key `owner` starts or stops referring to a file.
     pub(crate) fn index_reference(
         &mut self,
-        (bucket, owner): (&BucketName, &[u8]),
+        bucket: &BucketName,
+        owner: &[u8],
         file: &FileId,
         exists: bool,
     ) -> Result<(), StoreError> {
-        match self.policy()?.map(|_| keys::reference(file, bucket, owner)) {
+        match self
+            .grant_policy()?
+            .map(|_| keys::reference(file, bucket, owner))
+        {
             Some(key) if exists => self.txn.put(key, &()),
             Some(key) => self.txn.remove(key),
             None => {}
@@ -125,22 +131,22 @@ impl Context<'_> {
 
     /// Sets the secret if there is none, and indexes some of the records that predate the policy.
     pub(crate) fn prepare_grants(&mut self, random: &Secret) -> Outcome {
-        let Some(mut policy) = self.policy()? else {
+        let Some(mut policy) = self.grant_policy()? else {
             return Ok(Response::Done);
         };
         policy.secret.get_or_insert(blake3::hash(&random.0).into());
 
-        let mut left = STEP;
+        let mut left = RECORDS_PER_STEP;
         while let Some(after) = policy.cursor.clone().filter(|_| left > 0) {
             let mut owners = self.txn.first_after(&after[..1], Some(&after), left)?;
             for owner in &owners {
                 if let Some((bucket, file)) = self.referred_to_by(owner)? {
-                    self.index_reference((&bucket, owner), &file, true)?;
+                    self.index_reference(&bucket, owner, &file, true)?;
                 }
             }
 
             left -= owners.len();
-            let next_kind = KINDS
+            let next_kind = REFERRER_PREFIXES
                 .into_iter()
                 .find(|kind| *kind > after[0])
                 .map(|kind| vec![kind]);

@@ -149,13 +149,13 @@ impl Context<'_> {
     /// Returns whether a data node or metadata node has this name, or an unexpired token is bound to it or
     /// was used for it.
     fn is_taken(&self, name: &NodeName) -> bool {
-        let promised = |t: &TokenRecord| {
+        let reserves_name = |t: &TokenRecord| {
             let used = t.used.as_ref().map(|(name, _)| name);
             t.expires_ms > self.now_ms && (t.name.as_ref() == Some(name) || used == Some(name))
         };
         self.derived.topology.nodes.contains_key(name)
             || self.is_member(name)
-            || self.derived.join_tokens.values().any(promised)
+            || self.derived.join_tokens.values().any(reserves_name)
     }
 
     fn is_member(&self, name: &NodeName) -> bool {
@@ -289,14 +289,14 @@ impl Context<'_> {
             .iter()
             .any(|r| r.actor == listed);
 
-        let ended = |r: &Revocation| {
+        let is_expired = |r: &Revocation| {
             r.before != Revocation::FOR_GOOD
                 && r.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms
         };
         let revoked = &self.derived.topology.revoked;
         let expired: Vec<Actor> = revoked
             .iter()
-            .filter(|r| ended(r))
+            .filter(|r| is_expired(r))
             .map(|r| r.actor.clone())
             .collect();
         if !known && revoked.len() - expired.len() >= MAX_REVOKED {
@@ -381,7 +381,7 @@ impl State {
 
     /// Returns a user's scopes. The list is empty if none were set.
     pub fn scopes(&self, name: &NodeName) -> Result<Vec<Scope>, StoreError> {
-        let _one_map = self.read();
+        let _read_guard = self.read();
         let stored = self.store.get(&keys::user(name))?;
         Ok(stored
             .map(|bytes| decode::<User>(&bytes))

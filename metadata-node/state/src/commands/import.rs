@@ -7,7 +7,7 @@ use wmall_proto::versions::VersionId;
 use wmall_proto::{BucketName, ErrorCode, FileId, RpcError};
 
 use super::buckets::check_quota;
-use super::names::Fate;
+use super::names::ObjectDisposition;
 use crate::command::Due;
 use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
@@ -23,7 +23,9 @@ impl Context<'_> {
                 name,
                 modified_ms,
             } => {
-                let rules = self.bucket_with(&bucket, &file, &stored.record)?.rules;
+                let rules = self
+                    .bucket_storing_file(&bucket, &file, &stored.record)?
+                    .rules;
                 let key = keys::object(&bucket, &name);
                 if self
                     .txn
@@ -34,7 +36,7 @@ impl Context<'_> {
                 }
 
                 let place = (bucket, name);
-                self.check_set_name(&place, Condition::Absent, (&file, size), (0, 0))?;
+                self.check_set_name(&place, Condition::Absent, &file, size, (0, 0))?;
                 if rules.retention_ms > 0 {
                     let reason = format!(
                         "cannot import objects into bucket {} because it has a retention period",
@@ -43,7 +45,7 @@ impl Context<'_> {
                     return Err(RpcError::new(ErrorCode::Locked, reason).into());
                 }
 
-                self.point(&place, file, size, 0)?;
+                self.set_name_target(&place, file, size, 0)?;
                 self.txn.put(
                     key,
                     &ObjectRecord {
@@ -60,7 +62,7 @@ impl Context<'_> {
                 removed_ms,
                 due_ms,
             } => {
-                let mut record = self.bucket_with(&bucket, &file, &stored.record)?;
+                let mut record = self.bucket_storing_file(&bucket, &file, &stored.record)?;
                 check_quota(
                     &bucket,
                     "objects",
@@ -89,7 +91,7 @@ impl Context<'_> {
                         removed_ms,
                         due_ms,
                     },
-                    Fate::Removed { shared: 0 },
+                    ObjectDisposition::Removed { shared: 0 },
                 )?;
                 self.txn.put(keys::bucket(&bucket), &record);
             }
@@ -108,7 +110,7 @@ impl Context<'_> {
     }
 
     /// Returns the bucket if its pool stores the file.
-    fn bucket_with(
+    fn bucket_storing_file(
         &self,
         name: &BucketName,
         id: &FileId,

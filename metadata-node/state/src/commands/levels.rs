@@ -113,19 +113,19 @@ impl State {
 
     /// Like [`Self::check_role`], for gateways and the commands that serve them.
     pub fn check_gateways(&self) -> Result<(), RpcError> {
-        self.wait_for_level()?;
+        self.check_level_is_set()?;
         self.require_level(GATEWAYS, "gateways, access keys and public buckets")
     }
 
     /// Like [`Self::check_role`], for turning read grants on or off.
     pub fn check_grants(&self) -> Result<(), RpcError> {
-        self.wait_for_level()?;
+        self.check_level_is_set()?;
         self.require_level(GRANTS, "read grants")
     }
 
     /// Like [`Self::check_role`], for moves, lifecycle rules, mirrors and imported keys.
     pub fn check_lifecycle(&self) -> Result<(), RpcError> {
-        self.wait_for_level()?;
+        self.check_level_is_set()?;
         self.require_level(
             wmall_proto::release::LIFECYCLE,
             "moves, lifecycle rules, monitored mirrors and imported keys",
@@ -134,7 +134,7 @@ impl State {
 
     /// Like [`Self::check_role`], for versions and the settings of S3 clients.
     pub fn check_versions(&self) -> Result<(), RpcError> {
-        self.wait_for_level()?;
+        self.check_level_is_set()?;
         self.require_level(
             wmall_proto::release::VERSIONS,
             "versions, locks, tags, CORS and rights by prefix",
@@ -154,7 +154,7 @@ impl State {
             keyring.len(),
             MAX_KEYRING_BYTES,
         )?;
-        self.wait_for_level()?;
+        self.check_level_is_set()?;
         self.require_level(SEALED_BUCKETS, "sealed buckets")
     }
 
@@ -182,13 +182,13 @@ impl State {
     /// Rejects batches until every node supports them. Clients also use the result to learn whether
     /// the data nodes accept batches.
     pub fn check_batches(&self) -> Result<(), RpcError> {
-        self.wait_for_level()?;
+        self.check_level_is_set()?;
         self.require_level(BATCHES, "batches")
     }
 
     /// Fails with the retryable `Busy` while a new cluster has no feature level yet. Callers would
     /// not retry `Unsupported`.
-    fn wait_for_level(&self) -> Result<(), RpcError> {
+    fn check_level_is_set(&self) -> Result<(), RpcError> {
         match self.feature_level() {
             0 => Err(RpcError::new(
                 ErrorCode::Busy,

@@ -87,11 +87,11 @@ impl Context<'_> {
         // The old disk counts as a source only if the slot was complete on it. If an earlier move is
         // unfinished, pieces written since then exist only on the old disk. It is then kept with the earlier
         // sources, and none of them counts.
-        let arrived = row.dirty_at[slot].is_none() && row.sources[slot].is_empty();
+        let is_complete = row.dirty_at[slot].is_none() && row.sources[slot].is_empty();
         let mut sources = vec![Source {
             disk: from,
             since: self.index,
-            vouched: arrived,
+            vouched: is_complete,
         }];
         sources.extend(row.sources[slot].drain(..).map(|s| Source {
             vouched: false,
@@ -160,7 +160,7 @@ impl Context<'_> {
         self.record_arrival(disk);
         sources
             .iter()
-            .try_for_each(|source| self.release(group, source.disk))
+            .try_for_each(|source| self.release_source(group, source.disk))
     }
 
     /// Completes the moves that were held back while deletion was suspended.
@@ -183,7 +183,7 @@ impl Context<'_> {
 
     /// Releases a source from a placement group: closes its tickets and tells it, through the commit feed, to
     /// drop its pieces.
-    fn release(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
+    fn release_source(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
         self.drop_tickets(group, disk)?;
 
         let bits = self
@@ -205,8 +205,8 @@ impl Context<'_> {
 
     fn put_row(&mut self, group: PgKey, row: PgRow) {
         self.txn.put(keys::row(group.0, group.1), &row);
-        if let Some(there) = self.change_row(group) {
-            *there = row;
+        if let Some(current) = self.change_row(group) {
+            *current = row;
         }
     }
 

@@ -20,12 +20,12 @@ const MAX_OPEN: usize = 10_000;
 /// Maximum number of parts released per step.
 const PARTS_PER_STEP: usize = 256;
 
-type Place = (BucketName, ObjectName);
+type BucketAndName = (BucketName, ObjectName);
 
 /// The stored record of a multipart upload.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct StoredMultipart {
-    pub(crate) place: Place,
+    pub(crate) place: BucketAndName,
     /// See [`Bucket::made_at`].
     pub(crate) made_at: u64,
     pub(crate) attributes: Attributes,
@@ -59,7 +59,7 @@ impl StoredMultipart {
 impl Context<'_> {
     pub(crate) fn begin_multipart(
         &mut self,
-        place: Place,
+        place: BucketAndName,
         id: &UploadId,
         attributes: Attributes,
     ) -> Outcome {
@@ -107,7 +107,7 @@ impl Context<'_> {
 
     pub(crate) fn open_multipart(
         &self,
-        (bucket, name): &Place,
+        (bucket, name): &BucketAndName,
         id: &UploadId,
     ) -> Result<StoredMultipart, Refusal> {
         Ok(StoredMultipart::if_open(
@@ -121,8 +121,9 @@ impl Context<'_> {
     /// Checks that an upload accepts a part that adds `bytes` to its bucket.
     pub(crate) fn check_part(
         &self,
-        place: &Place,
-        (id, number): (&UploadId, u32),
+        place: &BucketAndName,
+        id: &UploadId,
+        number: u32,
         bytes: u64,
     ) -> Result<(), Refusal> {
         if !(1..=MAX_PART_NUMBER).contains(&number) {
@@ -149,8 +150,9 @@ impl Context<'_> {
     /// caller must have called [`Context::check_part`] first.
     pub(crate) fn add_part(
         &mut self,
-        place: &Place,
-        (id, number): (&UploadId, u32),
+        place: &BucketAndName,
+        id: &UploadId,
+        number: u32,
         file: &FileCommit,
         attributes: Attributes,
     ) -> Result<(), Refusal> {
@@ -162,10 +164,10 @@ impl Context<'_> {
         if let Some(replaced) = self.txn.get::<Part>(&key)? {
             bytes -= replaced.size;
             self.change_references(&replaced.file, -1)?;
-            self.index_reference((&place.0, &key), &replaced.file, false)?;
+            self.index_reference(&place.0, &key, &replaced.file, false)?;
         }
 
-        self.index_reference((&place.0, &key), &file.id, true)?;
+        self.index_reference(&place.0, &key, &file.id, true)?;
         self.txn.put(
             key,
             &Part {
@@ -212,7 +214,7 @@ impl Context<'_> {
         for key in parts {
             if let Some(part) = self.txn.get::<Part>(&key)? {
                 self.change_references(&part.file, -1)?;
-                self.index_reference((&bucket, &key), &part.file, false)?;
+                self.index_reference(&bucket, &key, &part.file, false)?;
             }
             self.txn.remove(key);
         }

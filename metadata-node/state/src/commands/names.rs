@@ -14,7 +14,7 @@ use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 use super::buckets::check_quota;
 use crate::command::Due;
 use crate::context::{Context, Outcome, Refusal};
-use crate::history::{HistoryEntry, Labels, check_retention};
+use crate::history::{HistoryEntry, VersionLabels, check_retention};
 use crate::keys;
 use crate::lists::StoredFile;
 
@@ -23,7 +23,7 @@ const MAX_PURGE: usize = 1000;
 
 /// What becomes of an object that is no longer current.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Fate {
+pub(crate) enum ObjectDisposition {
     /// The object becomes a noncurrent version in its name's history.
     Kept,
     /// The object can be restored during the undelete period. `shared` bytes of it are not charged
@@ -73,7 +73,8 @@ impl Context<'_> {
         &self,
         (bucket, name): &(BucketName, ObjectName),
         condition: Condition,
-        (file, size): (&FileId, u64),
+        file: &FileId,
+        size: u64,
         (counted_objects, counted_bytes): (u64, u64),
     ) -> Result<(), Refusal> {
         let record = self.bucket(bucket)?;
@@ -85,8 +86,8 @@ impl Context<'_> {
         self.check_replaced_entry(bucket, name)?;
 
         // The name's current target stays in the bucket as a noncurrent version, unless it is the same file.
-        let is_plain = self.txn.versioning(bucket)? == Versioning::Off;
-        let same = before.filter(|o| is_plain && o.file == *file);
+        let is_unversioned = self.txn.versioning(bucket)? == Versioning::Off;
+        let same = before.filter(|o| is_unversioned && o.file == *file);
         let (same_objects, same_bytes) = same.map_or((0, 0), |o| (1, o.size));
         let objects =
             (record.objects + record.trash + 1).saturating_sub(same_objects + counted_objects);
@@ -131,7 +132,7 @@ impl Context<'_> {
         self.txn
             .rename::<Attributes>(keys::attributes(from), to.map(keys::attributes))?;
         self.txn
-            .rename::<Labels>(keys::labels(from), to.map(keys::labels))?;
+            .rename::<VersionLabels>(keys::labels(from), to.map(keys::labels))?;
         self.txn
             .rename::<u64>(keys::origin(from), to.map(keys::origin))?;
         Ok(self
@@ -145,7 +146,7 @@ impl Context<'_> {
             self.txn.put(keys::attributes(to), &attributes);
         }
 
-        let labels = Labels {
+        let labels = VersionLabels {
             tags: self.txn.labels(from)?.tags,
             ..self.txn.labels(to)?
         };
@@ -157,7 +158,7 @@ impl Context<'_> {
 
     /// Points a name at a file. The caller must have called [`Context::check_set_name`] first. The replaced
     /// version is not charged for `shared` of its bytes.
-    pub(crate) fn point(
+    pub(crate) fn set_name_target(
         &mut self,
         (bucket, name): &(BucketName, ObjectName),
         file: FileId,
@@ -173,9 +174,9 @@ impl Context<'_> {
 
         let mut is_same = false;
         if let Some(old) = self.txn.get::<ObjectRecord>(&key)? {
-            let fate = self.fate_of_replaced(bucket, name, shared)?;
+            let fate = self.disposition_of_replaced(bucket, name, shared)?;
             is_same = old.file == file;
-            if is_same && fate != Fate::Kept {
+            if is_same && fate != ObjectDisposition::Kept {
                 self.txn.rename::<u64>(keys::origin(&key), None)?;
                 self.txn.put(key, &object);
                 return Ok(());
@@ -193,18 +194,18 @@ impl Context<'_> {
         Ok(())
     }
 
-    fn fate_of_replaced(
+    fn disposition_of_replaced(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
         shared: u64,
-    ) -> Result<Fate, Refusal> {
+    ) -> Result<ObjectDisposition, Refusal> {
         let is_kept = self.txn.versioning(bucket)?.is_enabled()
             || self.txn.labels(&keys::object(bucket, name))?.id != VersionId::Null;
         Ok(if is_kept {
-            Fate::Kept
+            ObjectDisposition::Kept
         } else {
-            Fate::Removed { shared }
+            ObjectDisposition::Removed { shared }
         })
     }
 
@@ -222,7 +223,7 @@ impl Context<'_> {
         self.derived.counters.objects += 1;
 
         self.change_references(&object.file, 1)?;
-        self.index_reference((bucket, &key), &object.file, true)?;
+        self.index_reference(bucket, &key, &object.file, true)?;
         self.txn.put(keys::bucket(bucket), &record);
         self.txn.put(key, object);
         Ok(())
@@ -235,22 +236,22 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
         object: ObjectRecord,
-        fate: Fate,
+        fate: ObjectDisposition,
     ) -> Result<(), Refusal> {
         let key = keys::object(bucket, name);
         let mut record = self.bucket(bucket)?;
 
-        self.index_reference((bucket, &key), &object.file, false)?;
+        self.index_reference(bucket, &key, &object.file, false)?;
         self.txn.remove(key.clone());
         lower(&mut record.objects, 1);
         lower(&mut record.bytes, object.size);
         lower(&mut self.derived.counters.objects, 1);
 
-        let mut heir = None;
-        if fate == Fate::Purged {
+        let mut version_key = None;
+        if fate == ObjectDisposition::Purged {
             self.change_references(&object.file, -1)?;
         } else {
-            let due_ms = if fate == Fate::Kept {
+            let due_ms = if fate == ObjectDisposition::Kept {
                 KEPT_MS
             } else {
                 self.end_of(record.rules.undelete_ms)
@@ -260,7 +261,7 @@ impl Context<'_> {
                 removed_ms: self.date_ms(),
                 due_ms,
             };
-            heir = Some(self.add_version(
+            version_key = Some(self.add_version(
                 &mut record,
                 name,
                 self.txn.labels(&key)?.id,
@@ -270,7 +271,7 @@ impl Context<'_> {
         }
 
         self.txn.put(keys::bucket(bucket), &record);
-        self.move_attributes(&key, heir.as_deref())
+        self.move_attributes(&key, version_key.as_deref())
     }
 
     pub(crate) fn remove_name(
@@ -286,12 +287,14 @@ impl Context<'_> {
         self.check_replaced_entry(bucket, name)?;
 
         let fate = if purge {
-            Fate::Purged
+            ObjectDisposition::Purged
         } else {
-            self.fate_of_replaced(bucket, name, 0)?
+            self.disposition_of_replaced(bucket, name, 0)?
         };
         match fate {
-            Fate::Kept => check_retention(&record, name, &current.record, self.now_ms)?,
+            ObjectDisposition::Kept => {
+                check_retention(&record, name, &current.record, self.now_ms)?
+            }
             _ => current.check_unlocked(&record, name, self.now_ms, false)?,
         }
 
@@ -310,7 +313,7 @@ impl Context<'_> {
         name: &ObjectName,
         id: VersionId,
         record: &TrashRecord,
-        fate: Fate,
+        fate: ObjectDisposition,
     ) -> Result<Vec<u8>, Refusal> {
         let mut number = match id {
             VersionId::Number(number) => number,
@@ -319,11 +322,11 @@ impl Context<'_> {
             }
             // Number the version by its origin, so that a mirror's copy of a later version can sort
             // after it.
-            VersionId::Null if fate == Fate::Kept && self.has_level(WHOLE_COPIES) => {
+            VersionId::Null if fate == ObjectDisposition::Kept && self.has_level(WHOLE_COPIES) => {
                 let origin = self
                     .txn
                     .origin(&keys::object(&bucket.name, name), &record.object)?;
-                self.txn.number_on_top(&bucket.name, name, origin)?
+                self.txn.number_above_history(&bucket.name, name, origin)?
             }
             VersionId::Null => self.next_version()?,
         };
@@ -338,13 +341,13 @@ impl Context<'_> {
         }
 
         let key = keys::trash(&bucket.name, name, number);
-        self.index_reference((&bucket.name, &key), &record.object.file, true)?;
+        self.index_reference(&bucket.name, &key, &record.object.file, true)?;
         self.txn.put(key.clone(), record);
         bucket.trash += 1;
         bucket.trash_bytes = bucket.trash_bytes.saturating_add(record.object.size);
         self.derived.counters.trash += 1;
 
-        if let Fate::Removed { shared } = fate {
+        if let ObjectDisposition::Removed { shared } = fate {
             lower(&mut bucket.trash_bytes, shared);
             self.txn.set(keys::shared_bytes(&key), &shared)?;
             self.txn.put(
@@ -355,7 +358,7 @@ impl Context<'_> {
                 &(),
             );
         } else {
-            self.list_entry(
+            self.set_entry_listed(
                 &bucket.name,
                 name,
                 HistoryEntry {
@@ -410,7 +413,7 @@ impl Context<'_> {
             .txn
             .history_entry(bucket, name, VersionId::Number(version))?
         {
-            self.list_entry(bucket, name, entry, false)?;
+            self.set_entry_listed(bucket, name, entry, false)?;
         }
 
         self.move_attributes(&key, None)?;
@@ -419,7 +422,7 @@ impl Context<'_> {
             self.txn.remove(keys::shared_bytes(&key));
         }
 
-        self.index_reference((bucket, &key), &trash.object.file, false)?;
+        self.index_reference(bucket, &key, &trash.object.file, false)?;
         self.txn.remove(key);
         self.txn.remove(keys::due(
             trash.due_ms,
@@ -499,19 +502,19 @@ impl Context<'_> {
 pub(super) fn check_condition(
     bucket: &BucketName,
     name: &ObjectName,
-    now: Option<&ObjectRecord>,
+    current: Option<&ObjectRecord>,
     condition: Condition,
 ) -> Result<(), RpcError> {
     let holds = match condition {
         Condition::None => true,
-        Condition::Absent => now.is_none(),
-        Condition::Match(file) => now.is_some_and(|o| o.file == file),
+        Condition::Absent => current.is_none(),
+        Condition::Match(file) => current.is_some_and(|o| o.file == file),
     };
     if holds {
         return Ok(());
     }
 
-    let reason = match now {
+    let reason = match current {
         Some(object) => format!("{bucket}/{name} currently points to file {}", object.file),
         None => format!("{bucket}/{name} does not exist"),
     };

@@ -12,7 +12,7 @@ use wmall_proto::topology::{DiskInfo, NodeInfo, Topology};
 use wmall_proto::{Address, DiskId, ErrorCode, NodeName, Role, RpcError};
 
 use crate::commands::admission::{
-    TypicalWeights, check_disks, configured_zone, of_node, zone_changes_rows,
+    TypicalWeights, check_disks, configured_zone, disks_of_node, zone_changes_rows,
 };
 use crate::context::{Context, Outcome};
 use crate::recent::ChangedPart;
@@ -39,13 +39,13 @@ impl Context<'_> {
         check_disks(&registration, &self.derived.topology)?;
         self.check_release(&registration)?;
 
-        let runs = self
+        let registered_process = self
             .derived
             .starts
             .get(&registration.node)
             .map(|s| s.process)
             .filter(|p| *p != NO_PROCESS);
-        if runs != replaces {
+        if registered_process != replaces {
             let reason = format!(
                 "another process registered as node {} at the same time",
                 registration.node
@@ -66,20 +66,20 @@ impl Context<'_> {
         let topology = &self.derived.topology;
         let before = topology.nodes.get(&node);
         let maintenance_until_ms = before.and_then(|n| n.maintenance_until_ms);
-        let counts = before.map_or_else(|| zone.clone(), |before| before.zone.clone());
+        let effective_zone = before.map_or_else(|| zone.clone(), |before| before.zone.clone());
         // If the node's zone would give it a slot of every placement group, it starts with no weight.
-        let has_weight = of_node(topology, &node).any(|d| d.weight > 0);
-        let waits = self
+        let has_weight = disks_of_node(topology, &node).any(|d| d.weight > 0);
+        let needs_approval = self
             .derived
             .starts
             .get(&node)
             .is_some_and(|known| known.waits)
-            || (!has_weight && zone_changes_rows(&node, &counts, topology));
+            || (!has_weight && zone_changes_rows(&node, &effective_zone, topology));
 
-        let waiting_zone = (zone != counts).then_some(zone);
+        let waiting_zone = (zone != effective_zone).then_some(zone);
         let info = NodeInfo {
             name: node.clone(),
-            zone: counts,
+            zone: effective_zone,
             address,
             waiting_zone,
             maintenance_until_ms,
@@ -92,7 +92,7 @@ impl Context<'_> {
         }
 
         let known = self.derived.starts.get(&node).cloned().unwrap_or_default();
-        let mut now = NodeStarts {
+        let mut updated = NodeStarts {
             process,
             release: Some(release),
             ..known.clone()
@@ -100,10 +100,10 @@ impl Context<'_> {
 
         let mut registered = Vec::with_capacity(disks.len());
         for disk in disks {
-            let (id, new_life) = self.register_disk(&node, &disk, waits);
+            let (id, is_new_incarnation) = self.register_disk(&node, &disk, needs_approval);
             let mut starts = disk.starts;
             let is_copy = known.is_copy(id, &process, starts) || older.contains(&id);
-            if !new_life && is_copy {
+            if !is_new_incarnation && is_copy {
                 starts = known
                     .disks
                     .get(&id)
@@ -111,13 +111,13 @@ impl Context<'_> {
                 self.handle_copied_disk(id);
             }
 
-            now.disks.insert(id, starts);
+            updated.disks.insert(id, starts);
             registered.push(RegisteredDisk { id, starts });
         }
 
-        if now != known {
-            self.txn.put(keys::starts(&node), &now);
-            self.derived.starts.insert(node, now);
+        if updated != known {
+            self.txn.put(keys::starts(&node), &updated);
+            self.derived.starts.insert(node, updated);
         }
         Ok(Response::Registered(registered))
     }
@@ -133,14 +133,14 @@ impl Context<'_> {
         &mut self,
         node: &NodeName,
         disk: &DiskRegistration,
-        waits: bool,
+        needs_approval: bool,
     ) -> (DiskId, bool) {
         let known = disk_named(&self.derived.topology, node, disk.name.as_str()).cloned();
         let id = known.as_ref().map_or_else(|| self.next_disk(), |d| d.id);
-        let new_life = known
+        let is_new_incarnation = known
             .as_ref()
             .is_some_and(|d| d.incarnation != disk.incarnation);
-        let (weight, weight_waits) = self.admit_disk(node, disk, known.as_ref(), waits);
+        let (weight, weight_waits) = self.admit_disk(node, disk, known.as_ref(), needs_approval);
 
         let info = DiskInfo {
             id,
@@ -158,7 +158,7 @@ impl Context<'_> {
             // Wiping a disk ends its quarantine, since the suspect data is gone.
             quarantined_ms: known
                 .as_ref()
-                .filter(|_| !new_life)
+                .filter(|_| !is_new_incarnation)
                 .and_then(|d| d.quarantined_ms),
             // The leader clears this when it sees the disk in a heartbeat.
             down_since_ms: known.as_ref().and_then(|d| d.down_since_ms),
@@ -170,10 +170,10 @@ impl Context<'_> {
                 .disks
                 .insert(id, info);
         }
-        if new_life {
+        if is_new_incarnation {
             self.mark_all_dirty(id);
         }
-        (id, new_life)
+        (id, is_new_incarnation)
     }
 
     /// Returns the weight granted to a registering disk, and whether its requested weight is pending
@@ -183,14 +183,14 @@ impl Context<'_> {
         node: &NodeName,
         disk: &DiskRegistration,
         known: Option<&DiskInfo>,
-        waits: bool,
+        needs_approval: bool,
     ) -> (u32, bool) {
         if let Some(known) = known.filter(|known| known.configured_weight == disk.weight) {
             return (known.weight, known.weight_waits);
         }
 
         let present = known.map(|known| known.weight);
-        if waits {
+        if needs_approval {
             let present = present.unwrap_or(0);
             return (present, present != disk.weight);
         }
@@ -202,9 +202,9 @@ impl Context<'_> {
             return (disk.weight, false);
         }
 
-        let others = of_node(topology, node).filter(|d| d.name != disk.name.as_str());
+        let others = disks_of_node(topology, node).filter(|d| d.name != disk.name.as_str());
         let of_others = others.map(|d| u64::from(d.weight)).sum();
-        TypicalWeights::beside(node, topology).admit(disk.weight, of_others, present)
+        TypicalWeights::excluding(node, topology).admit(disk.weight, of_others, present)
     }
 
     /// Records a duplicate process of a known node, to be shown in the status.
@@ -286,7 +286,7 @@ impl State {
     /// Returns the duplicate processes recorded in the last `CLONE_SHOWN_MS` milliseconds.
     pub fn clones(&self, now_ms: u64) -> Vec<CloneStatus> {
         let derived = self.read();
-        let of = |(name, starts): (&NodeName, &NodeStarts)| {
+        let clone_status = |(name, starts): (&NodeName, &NodeStarts)| {
             let shown = |seen: &CloneSeen| seen.at_ms.saturating_add(CLONE_SHOWN_MS) > now_ms;
             let CloneSeen {
                 at_ms,
@@ -300,7 +300,7 @@ impl State {
                 seen_ms: at_ms,
             })
         };
-        derived.starts.iter().filter_map(of).collect()
+        derived.starts.iter().filter_map(clone_status).collect()
     }
 
     /// Returns whether a duplicate process of this node should be recorded. Repeated reports are

@@ -14,7 +14,7 @@ use wmall_proto::topology::{DiskInfo, NodeInfo, Topology};
 use wmall_proto::{DiskId, ErrorCode, Incarnation, NodeName, RpcError};
 
 use crate::command::Operate;
-use crate::commands::admission::of_node;
+use crate::commands::admission::disks_of_node;
 use crate::context::{Context, Outcome, Refusal};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
@@ -131,7 +131,7 @@ impl Context<'_> {
 
         let number = job.number;
         self.put_job(job);
-        self.forget_old_jobs();
+        self.prune_ended_jobs();
         Ok(Response::Job(number))
     }
 
@@ -149,7 +149,7 @@ impl Context<'_> {
         self.derived.jobs.insert(job.number, job);
     }
 
-    fn forget_old_jobs(&mut self) {
+    fn prune_ended_jobs(&mut self) {
         let surplus = self.derived.jobs.len().saturating_sub(MAX_JOBS);
         let ended = self
             .derived
@@ -203,7 +203,7 @@ impl Context<'_> {
     }
 
     fn finish_job(&mut self, mut job: Job, state: JobState) {
-        end(&mut job, state, self.now_ms);
+        mark_job_ended(&mut job, state, self.now_ms);
         self.put_job(job);
     }
 
@@ -215,7 +215,7 @@ impl Context<'_> {
         let missing =
             || RpcError::not_found(format!("job {number}")).hint("`wmall job ls` lists the jobs");
         let mut job = self.derived.jobs.get(&number).ok_or_else(missing)?.clone();
-        if change_state(&mut job, change, self.now_ms)? {
+        if change_job_state(&mut job, change, self.now_ms)? {
             for disk in &job.disks {
                 match change {
                     JobChange::Cancel => self.change_disk(*disk, clear_drain_flags),
@@ -307,7 +307,7 @@ impl Context<'_> {
         })?;
 
         let mut draft = self.derived.draft.clone();
-        let disks: Vec<(DiskId, u32)> = of_node(topology, node)
+        let disks: Vec<(DiskId, u32)> = disks_of_node(topology, node)
             .filter(|d| d.weight_waits)
             .map(|d| (d.id, d.configured_weight))
             .collect();
@@ -470,20 +470,27 @@ impl Context<'_> {
         why: String,
     ) -> Outcome {
         let now = self.now_ms;
-        let fresh = |d: &DiskInfo| d.incarnation == incarnation && d.quarantined_ms.is_none();
+        let may_quarantine =
+            |d: &DiskInfo| d.incarnation == incarnation && d.quarantined_ms.is_none();
 
         // If this many disks fail, the cause is probably elsewhere, and quarantining more would leave too
         // few.
         let disks = &self.derived.topology.disks;
-        let already = disks
+        let quarantined = disks
             .values()
             .filter(|d| d.quarantined_ms.is_some())
             .count();
-        if already > 0 && (already + 1) * QUARANTINE_DIVISOR > disks.len() {
+        if quarantined > 0 && (quarantined + 1) * QUARANTINE_DIVISOR > disks.len() {
             return Ok(Response::Done);
         }
 
-        if self.derived.topology.disks.get(&disk).is_some_and(fresh) {
+        if self
+            .derived
+            .topology
+            .disks
+            .get(&disk)
+            .is_some_and(may_quarantine)
+        {
             self.change_disk(disk, |d| d.quarantined_ms = Some(now));
             // The disk must not count as a move source again, even after it is released from quarantine.
             self.distrust_source(disk);
@@ -523,7 +530,7 @@ fn clear_drain_flags(disk: &mut DiskInfo) {
 }
 
 /// Applies an operator's change to a job's state. Returns false if the job is in that state already.
-pub(super) fn change_state(
+pub(super) fn change_job_state(
     job: &mut Job,
     change: JobChange,
     now_ms: u64,
@@ -548,12 +555,12 @@ pub(super) fn change_state(
             job.running_since_ms = Some(now_ms);
             job.state = JobState::Running;
         }
-        (JobChange::Cancel, _) => end(job, JobState::Cancelled, now_ms),
+        (JobChange::Cancel, _) => mark_job_ended(job, JobState::Cancelled, now_ms),
     }
     Ok(true)
 }
 
-pub(super) fn end(job: &mut Job, state: JobState, now_ms: u64) {
+pub(super) fn mark_job_ended(job: &mut Job, state: JobState, now_ms: u64) {
     stop_clock(job, now_ms);
     job.state = state;
     job.ended_ms = Some(now_ms);

@@ -39,27 +39,27 @@ impl Context<'_> {
             ack,
         } = part;
 
-        let mut staged = sums(number, &chunks)?;
+        let mut staged = summarize_part(number, &chunks)?;
         staged.rows_from = self.derived.counters.rows_from;
         self.check_fence(&upload)?;
         if let Some(name) = bucket {
             staged.bucket = Some((name.clone(), self.bucket_in(&name, pool)?.made_at));
         }
 
-        let place = self.admit_part(&owner, (upload, pool, number), STORED_BYTES)?;
+        let place = self.admit_part(&owner, upload, pool, number, STORED_BYTES)?;
         let key = keys::upload_part(&upload, pool, number);
         let before: Option<StagedPart> = self.txn.get(&key)?;
         self.check_staging(&staged, before.as_ref())?;
 
-        let judged = match self.validate_chunks(pool, &chunks, ack)? {
-            CommitCheck::Good(judged) => judged,
+        let checked = match self.validate_chunks(pool, &chunks, ack)? {
+            CommitCheck::Good(checked) => checked,
             CommitCheck::Need(chunks) => return Ok(Response::NeedChunks(chunks)),
         };
 
         let mut tickets = 0;
-        for chunk in judged {
-            let places = chunk.places;
-            tickets += self.write_chunk(pool, chunk, places)?;
+        for chunk in checked {
+            let occurrences = chunk.occurrences;
+            tickets += self.write_chunk(pool, chunk, occurrences)?;
         }
         staged.list = self.store_list(&chunks.iter().map(|c| c.id).collect());
 
@@ -71,7 +71,7 @@ impl Context<'_> {
 
         self.change_staged(&staged, |staged, bytes| staged.saturating_add(bytes))?;
         self.txn.put(key, &staged);
-        self.record_part((upload, pool, number), &place)?;
+        self.record_part(upload, pool, number, &place)?;
         Ok(Response::Committed(CommitOutcome {
             index: self.index,
             new_file: false,
@@ -186,7 +186,7 @@ impl Context<'_> {
 
 /// Validates a part's chunks against its manifest block and returns its summary. The caller fills in `list`,
 /// `bucket` and `rows_from`.
-fn sums(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
+fn summarize_part(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
     let bad = |reason: String| Err(RpcError::new(ErrorCode::BadRequest, reason));
     if number >= MAX_PARTS {
         let reason = format!(

@@ -7,7 +7,7 @@ use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::Response;
 use wmall_proto::{ChunkId, ErrorCode, FileId, PoolId, RpcError};
 
-use super::operations::{change_state, end};
+use super::operations::{change_job_state, mark_job_ended};
 use crate::context::{Context, Outcome, Refusal};
 use crate::file_pools::{check_destination, placement, space_in, unneeded_pools};
 use crate::keys;
@@ -104,7 +104,7 @@ impl Context<'_> {
     }
 
     pub(crate) fn change_move(&mut self, mut stored: MoveJob, change: JobChange) -> Outcome {
-        change_state(&mut stored.job, change, self.now_ms)?;
+        change_job_state(&mut stored.job, change, self.now_ms)?;
         self.txn.put(keys::move_job(stored.job.number), &stored);
         Ok(Response::Done)
     }
@@ -119,7 +119,7 @@ impl Context<'_> {
         {
             match cursor {
                 Some(cursor) => stored.cursor = cursor,
-                None => end(&mut stored.job, JobState::Done, self.now_ms),
+                None => mark_job_ended(&mut stored.job, JobState::Done, self.now_ms),
             }
             self.txn.put(key, &stored);
         }
@@ -142,14 +142,14 @@ impl Context<'_> {
         placed.insert(bucket, pool);
         self.txn.put(keys::placement(id), &placed);
 
-        let left = if self.is_indexed()? {
+        let unneeded = if self.is_indexed()? {
             unneeded_pools(&self.txn, id, &stored.record, &placed)?
         } else {
             Vec::new()
         };
         let space =
             |pools: &[PoolId]| space_in(&self.derived.topology, pools, stored.record.size) as i64;
-        self.count_freed(space(before) + space(&left) - space(&stored.record.pools))?;
+        self.count_freed(space(before) + space(&unneeded) - space(&stored.record.pools))?;
 
         if let Some(key) = job.map(keys::move_job)
             && let Some(job) = self.txn.get::<MoveJob>(&key)?
@@ -163,29 +163,29 @@ impl Context<'_> {
             );
         }
 
-        Ok(self.leave_pools(id, stored, &left)?)
+        Ok(self.leave_pools(id, stored, &unneeded)?)
     }
 
-    /// Removes a file from the pools in `left`. The file still needs its chunk lists, so its
+    /// Removes a file from the pools in `pools`. The file still needs its chunk lists, so its
     /// references in those pools are released through orphaned copies of the lists.
     pub(crate) fn leave_pools(
         &mut self,
         id: &FileId,
         mut stored: StoredFile,
-        left: &[PoolId],
+        pools: &[PoolId],
     ) -> Result<(), StoreError> {
         for (list, chunks) in stored
             .lists
             .iter()
             .zip(list_lengths(&stored.record))
-            .filter(|_| !left.is_empty())
+            .filter(|_| !pools.is_empty())
         {
             let ids: Vec<ChunkId> = self.txn.get(&keys::list(*list))?.unwrap_or_default();
             let copy = self.store_list(&ids);
-            self.orphan_list(copy, chunks, left)?;
+            self.orphan_list(copy, chunks, pools)?;
         }
 
-        stored.record.pools.retain(|pool| !left.contains(pool));
+        stored.record.pools.retain(|pool| !pools.contains(pool));
         self.txn.put(keys::file(id), &stored);
         Ok(())
     }

@@ -22,7 +22,7 @@ use crate::command::{Due, FileCommit};
 use crate::commands::commit::CheckedChunk;
 use crate::context::{Context, Outcome, Refusal};
 use crate::derived::NO_EPOCH;
-use crate::lists::{StoredFile, places};
+use crate::lists::{StoredFile, count_occurrences};
 use crate::queries::QueryError;
 use crate::recent::ChangedPart;
 use crate::txn::decode;
@@ -63,16 +63,16 @@ impl FoundPieces<'_> {
         lengths: &[u32],
     ) -> Result<Vec<CheckedChunk>, StoreError> {
         let lengths: BTreeMap<&ChunkId, u32> = ids.iter().zip(lengths.iter().copied()).collect();
-        let mut judged = Vec::with_capacity(lengths.len());
-        for (chunk, count) in places(ids) {
+        let mut checked = Vec::with_capacity(lengths.len());
+        for (chunk, count) in count_occurrences(ids) {
             let length = lengths.get(&chunk).copied().unwrap_or(0);
             let digests = self.digests(pool, &chunk);
             let slots = self.slots(pool, &chunk);
             let found = context.chunk_from_found_pieces(pool, chunk, length, digests, &slots);
             let unknown = || StoreError(format!("the cluster map has no pool number {}", pool.0));
-            judged.push(found.ok_or_else(unknown)?.with_occurrences(count));
+            checked.push(found.ok_or_else(unknown)?.with_occurrences(count));
         }
-        Ok(judged)
+        Ok(checked)
     }
 
     /// Returns the slots of a chunk's replica set whose disks store a piece.
@@ -211,7 +211,7 @@ impl State {
     /// Returns the files that are kept alive only by removed versions or by an expiring pin.
     pub fn expiring_files(&self) -> Result<std::collections::BTreeSet<FileId>, StoreError> {
         let mut versions = BTreeMap::<FileId, u64>::new();
-        crate::txn::each(&*self.store, keys::DUE, |key, _| {
+        crate::txn::for_each_pair(&*self.store, keys::DUE, |key, _| {
             match keys::parse_due(key) {
                 Some((_, Due::Pin(file))) => _ = versions.entry(file).or_default(),
                 Some((_, Due::Trash(bucket, name, version))) => {
@@ -321,7 +321,7 @@ impl State {
         shards: &Shards,
     ) -> Result<(), StoreError> {
         let index = self.read().index();
-        let there = FoundPieces {
+        let pieces = FoundPieces {
             map,
             holders,
             shards,
@@ -336,14 +336,14 @@ impl State {
 
                 let mut parts = Vec::with_capacity(lists.len());
                 for (ids, lengths) in lists {
-                    for chunk in there.validate_pieces(context, *pool, &ids, &lengths)? {
-                        let places = chunk.places;
+                    for chunk in pieces.validate_pieces(context, *pool, &ids, &lengths)? {
+                        let places = chunk.occurrences;
                         context.write_chunk(*pool, chunk, places)?;
                     }
                     parts.push(context.store_list(&ids));
                 }
 
-                let judged = there.validate_pieces(context, *pool, &rest, &rest_lengths)?;
+                let checked = pieces.validate_pieces(context, *pool, &rest, &rest_lengths)?;
                 let commit = FileCommit {
                     upload: UploadId([0; 16]),
                     pool: *pool,
@@ -355,7 +355,7 @@ impl State {
                     parts: 0,
                     ack: Ack::Quorum,
                 };
-                context.write_file(&commit, *manifest.root(), (parts, rest), judged, true)?;
+                context.write_file(&commit, *manifest.root(), parts, rest, checked, true)?;
             }
             Ok(())
         })
@@ -412,7 +412,7 @@ impl State {
         index: u64,
         change: impl FnOnce(&mut Context<'_>) -> Result<(), Refusal>,
     ) -> Result<(), StoreError> {
-        let _still = self.changing();
+        let _guard = self.lock_changes();
         let mut derived = self.write();
         let mut context = Context::new(&*self.store, &mut derived, index);
         match change(&mut context) {

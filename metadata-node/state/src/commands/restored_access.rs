@@ -16,7 +16,7 @@ use crate::recent::ChangedPart;
 use crate::{State, keys};
 
 /// Returns whether `map` has neither this revocation nor a later revocation of the same actor.
-fn is_missing(map: &Topology, revocation: &Revocation) -> bool {
+fn lacks_revocation(map: &Topology, revocation: &Revocation) -> bool {
     let found = map
         .revoked
         .binary_search_by(|known| known.actor.cmp(&revocation.actor));
@@ -45,7 +45,7 @@ impl State {
         let map = self.topology();
         revoked
             .into_iter()
-            .filter(|revocation| is_missing(&map, revocation))
+            .filter(|revocation| lacks_revocation(&map, revocation))
             .take(MAX_REVOKED)
             .collect()
     }
@@ -69,13 +69,13 @@ impl Context<'_> {
             return Ok(Response::Done);
         }
 
-        let own = keys::witness(node);
+        let own_key = keys::witness(node);
         let mut confirmed = std::collections::BTreeSet::new();
         for other in self
             .txn
             .first_under(keys::WITNESSES, MAX_DISKS)?
             .iter()
-            .filter(|key| **key != own)
+            .filter(|key| **key != own_key)
         {
             let reported: Vec<Revocation> = self.txn.get(other)?.unwrap_or_default();
             confirmed.extend(reported.into_iter().map(|one| (one.actor, one.before)));
@@ -89,7 +89,7 @@ impl Context<'_> {
             self.adopt_revocation(revocation)?;
         }
 
-        self.txn.put(own, revoked);
+        self.txn.put(own_key, revoked);
         Ok(Response::Done)
     }
 
@@ -101,7 +101,7 @@ impl Context<'_> {
             Role::Metadata => map.members.iter().any(|member| member.name == actor.name),
             _ => revocation.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms,
         };
-        if is_void || !is_missing(map, revocation) || map.revoked.len() >= MAX_REVOKED {
+        if is_void || !lacks_revocation(map, revocation) || map.revoked.len() >= MAX_REVOKED {
             return Ok(());
         }
 

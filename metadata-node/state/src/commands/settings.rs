@@ -9,7 +9,7 @@ use wmall_proto::{BucketName, ErrorCode, NodeName, RpcError};
 use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
 
-pub(super) fn blocked(bucket: &BucketName) -> Refusal {
+pub(super) fn public_access_blocked(bucket: &BucketName) -> Refusal {
     RpcError::new(
         ErrorCode::Locked,
         format!("bucket {bucket} blocks public access"),
@@ -99,7 +99,7 @@ impl Context<'_> {
             .block
             .is_some_and(|block| block.rejects_rights)
         {
-            Err(blocked(bucket))
+            Err(public_access_blocked(bucket))
         } else {
             Ok(())
         }

@@ -180,7 +180,7 @@ impl Context<'_> {
         }
 
         if opened > 0 {
-            self.emit_bad(disk, opened);
+            self.emit_bad_pieces(disk, opened);
         }
         Ok(Response::Done)
     }
@@ -188,11 +188,11 @@ impl Context<'_> {
     fn check_disk_incarnation(
         &self,
         disk: DiskId,
-        life: Option<Incarnation>,
+        incarnation: Option<Incarnation>,
     ) -> Result<(), Refusal> {
         let known = self.derived.topology.disks.get(&disk);
         let info = known.ok_or_else(|| RpcError::not_found(disk))?;
-        if life.is_some_and(|l| l != info.incarnation) {
+        if incarnation.is_some_and(|l| l != info.incarnation) {
             let reason =
                 format!("{disk} has been reformatted, so its earlier receipts are invalid");
             return Err(RpcError::new(ErrorCode::BadReceipt, reason).into());

@@ -46,20 +46,20 @@ impl Context<'_> {
             .get::<TrashRecord>(&key)?
             .ok_or_else(missing)?
             .object;
-        if self.has_level(MARKER_UNDO) && self.uncover(bucket, name, version)? {
+        if self.has_level(MARKER_UNDO) && self.remove_markers_above(bucket, name, version)? {
             return Ok(Response::Done);
         }
 
         let place = (bucket.clone(), name.clone());
-        let is_kept = self
+        let is_in_history = self
             .txn
             .history_entry(bucket, name, VersionId::Number(version))?
             .is_some();
-        if self.has_level(MARKER_UNDO) && !is_kept {
+        if self.has_level(MARKER_UNDO) && !is_in_history {
             // The bucket holds these bytes already, even if its quota has been lowered.
             self.check_replaced_entry(bucket, name)?;
         } else {
-            let counted = if is_kept {
+            let counted = if is_in_history {
                 (0, 0)
             } else {
                 (1, object.size - self.shared_bytes(&key)?)
@@ -67,15 +67,16 @@ impl Context<'_> {
             self.check_set_name(
                 &place,
                 Condition::Absent,
-                (&object.file, object.size),
+                &object.file,
+                object.size,
                 counted,
             )?;
         }
 
         // Add the new reference before dropping the old one, so that the file is not released in between.
-        self.point(&place, object.file, object.size, 0)?;
+        self.set_name_target(&place, object.file, object.size, 0)?;
         self.copy_attributes(&key, &current)?;
-        if !is_kept {
+        if !is_in_history {
             self.drop_version(bucket, name, version)?;
         }
         Ok(Response::Done)
@@ -83,7 +84,7 @@ impl Context<'_> {
 
     /// Makes a version current if all newer history entries are delete markers. Returns whether the
     /// version became current.
-    fn uncover(
+    fn remove_markers_above(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,

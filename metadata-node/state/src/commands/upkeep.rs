@@ -13,16 +13,16 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use crate::command::Item;
 use crate::context::{Context, Outcome, Refusal};
-use crate::expiry::MAX_KEPT;
+use crate::expiry::MAX_KEPT_VERSIONS;
 use crate::file_pools::{check_destination, space_in};
-use crate::history::Located;
+use crate::history::VersionOrMarker;
 use crate::keys;
 
 /// Maximum number of buckets with lifecycle rules, and of buckets with mirrors.
 const MAX_BUCKETS: usize = 256;
 const MAX_MIRRORS: usize = 8;
 /// Maximum number of mirrors per bucket whose passes are remembered, monitored or not.
-const MAX_REMEMBERED: usize = 64;
+const MAX_TRACKED_MIRRORS: usize = 64;
 
 fn check_limit(what: &str, found: usize, limit: usize) -> Result<(), RpcError> {
     if found <= limit {
@@ -114,7 +114,7 @@ impl Context<'_> {
                 check_limit(
                     "exempt noncurrent versions",
                     keep as usize,
-                    MAX_KEPT as usize,
+                    MAX_KEPT_VERSIONS as usize,
                 )?;
             }
             if let Some(to) = rule.destination() {
@@ -211,7 +211,7 @@ impl Context<'_> {
             },
         )?;
 
-        if let Some(Located::Version(expired)) = found.filter(|_| !outcome.is_marker) {
+        if let Some(VersionOrMarker::Version(expired)) = found.filter(|_| !outcome.is_marker) {
             let file = self.file(&expired.record.file)?.0.record;
             self.count_freed(
                 (space_in(&self.derived.topology, &file.pools, file.size) / file.references.max(1))
@@ -286,7 +286,7 @@ impl Context<'_> {
             Some(ms) => times.complete_ms = times.latest_ms.min(self.date_ms().saturating_sub(ms)),
         }
 
-        if passes.len() > MAX_REMEMBERED
+        if passes.len() > MAX_TRACKED_MIRRORS
             && let Some((oldest, _)) = passes.iter().min_by_key(|(_, times)| times.latest_ms)
         {
             passes.remove(&oldest.clone());

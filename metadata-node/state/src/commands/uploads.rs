@@ -12,7 +12,9 @@ impl Context<'_> {
     pub(crate) fn admit_part(
         &self,
         owner: &Actor,
-        (upload, pool, part): (UploadId, PoolId, u32),
+        upload: UploadId,
+        pool: PoolId,
+        part: u32,
         bytes: u64,
     ) -> Result<PartOwner, Refused> {
         let mut waiting = None;
@@ -32,7 +34,9 @@ impl Context<'_> {
     /// Charges a staged part to its owner, replacing any earlier charge for the same part.
     pub(crate) fn record_part(
         &mut self,
-        (upload, pool, part): (UploadId, PoolId, u32),
+        upload: UploadId,
+        pool: PoolId,
+        part: u32,
         owner: &PartOwner,
     ) -> Result<(), Refused> {
         self.forget_part(&upload, pool, part)?;

@@ -11,10 +11,12 @@ use wmall_proto::versions::{
 };
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
-use super::names::{Fate, check_condition};
+use super::names::{ObjectDisposition, check_condition};
 use crate::command::Due;
 use crate::context::{Context, Outcome, Refusal};
-use crate::history::{BucketHistory, HistoryEntry, Labels, Located, StoredVersion, highest_origin};
+use crate::history::{
+    BucketHistory, HistoryEntry, StoredVersion, VersionLabels, VersionOrMarker, highest_origin,
+};
 use crate::keys;
 
 impl Context<'_> {
@@ -61,7 +63,7 @@ impl Context<'_> {
     }
 
     /// Adds an entry to a name's history if `is_listed` is true, and removes it otherwise.
-    pub(crate) fn list_entry(
+    pub(crate) fn set_entry_listed(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -140,7 +142,7 @@ impl Context<'_> {
         name: &ObjectName,
         entry: HistoryEntry,
     ) -> Result<(), Refusal> {
-        let Located::Version(version) = self.txn.locate_entry(bucket, name, entry)? else {
+        let VersionOrMarker::Version(version) = self.txn.locate_entry(bucket, name, entry)? else {
             return Ok(());
         };
         Ok(version.check_unlocked(&self.bucket(bucket)?, name, self.now_ms, false)?)
@@ -160,7 +162,7 @@ impl Context<'_> {
         let mut number = self.next_version()?;
         if self.has_level(WHOLE_COPIES) {
             // A copy may come from a cluster whose clock is ahead.
-            number = self.txn.number_on_top(bucket, name, number)?;
+            number = self.txn.number_above_history(bucket, name, number)?;
         }
 
         Ok((
@@ -203,9 +205,9 @@ impl Context<'_> {
         key: &[u8],
         id: VersionId,
     ) -> Result<(), StoreError> {
-        let mut labels = Labels {
+        let mut labels = VersionLabels {
             id,
-            ..Labels::default()
+            ..VersionLabels::default()
         };
         if let Versioning::Locking(Some(default)) = self.txn.versioning(bucket)? {
             labels.lock.retention = Some(Retention {
@@ -227,7 +229,7 @@ impl Context<'_> {
         }
 
         let (number, id) = self.begin_version(bucket, name)?;
-        self.list_entry(
+        self.set_entry_listed(
             bucket,
             name,
             HistoryEntry {
@@ -252,7 +254,7 @@ impl Context<'_> {
         name: &ObjectName,
         entry: HistoryEntry,
     ) -> Result<(), Refusal> {
-        if let Located::Version(version) = self.txn.locate_entry(bucket, name, entry)? {
+        if let VersionOrMarker::Version(version) = self.txn.locate_entry(bucket, name, entry)? {
             let due_ms = self.end_of(self.bucket(bucket)?.rules.undelete_ms);
             self.txn.put(
                 version.key,
@@ -270,7 +272,7 @@ impl Context<'_> {
                 &(),
             );
         }
-        Ok(self.list_entry(bucket, name, entry, false)?)
+        Ok(self.set_entry_listed(bucket, name, entry, false)?)
     }
 
     /// Fails unless the bucket can lock a version, and the retention ends in the future.
@@ -327,7 +329,7 @@ impl Context<'_> {
     pub(crate) fn version(&self, wanted: &VersionRef) -> Result<StoredVersion, Refusal> {
         self.bucket(&wanted.bucket)?;
         match self.txn.locate(wanted)? {
-            Some(Located::Version(version)) => Ok(version),
+            Some(VersionOrMarker::Version(version)) => Ok(version),
             _ => Err(RpcError::not_found(format!("object {wanted}")).into()),
         }
     }
@@ -388,7 +390,7 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<(), Refusal> {
-        if let Some(Located::Version(StoredVersion {
+        if let Some(VersionOrMarker::Version(StoredVersion {
             key,
             record,
             entry: Some(entry),
@@ -412,10 +414,10 @@ impl Context<'_> {
         let record = self.bucket(bucket)?;
         let history = self.txn.bucket_history(bucket)?;
         let found = self.txn.locate(wanted)?;
-        let is_marker = matches!(found, Some(Located::Marker(_)));
+        let is_marker = matches!(found, Some(VersionOrMarker::Marker(_)));
 
         match (found, wanted.version) {
-            (Some(Located::Version(_)), None) => {
+            (Some(VersionOrMarker::Version(_)), None) => {
                 return self.remove_name(bucket, name, condition, false);
             }
             (_, None) if history.versioning != Versioning::Off => {
@@ -425,18 +427,21 @@ impl Context<'_> {
                 return self.add_marker(bucket, name);
             }
             (None, _) => return Err(RpcError::not_found(format!("object {wanted}")).into()),
-            (Some(Located::Marker(entry)), _) => {
+            (Some(VersionOrMarker::Marker(entry)), _) => {
                 check_condition(bucket, name, None, condition)?;
                 self.release_entry(bucket, name, entry)?;
             }
-            (Some(Located::Version(version)), _) => {
+            (Some(VersionOrMarker::Version(version)), _) => {
                 check_condition(bucket, name, Some(&version.record), condition)?;
                 version.check_unlocked(&record, name, self.now_ms, bypass)?;
                 match version.entry {
                     Some(entry) => self.release_entry(bucket, name, entry)?,
-                    None => {
-                        self.unlink(bucket, name, version.record, Fate::Removed { shared: 0 })?
-                    }
+                    None => self.unlink(
+                        bucket,
+                        name,
+                        version.record,
+                        ObjectDisposition::Removed { shared: 0 },
+                    )?,
                 }
             }
         }

@@ -10,7 +10,7 @@ use crate::txn::decode;
 use crate::{State, keys};
 
 /// Maximum number of placement groups tried per sample.
-const TRIES: u64 = 64;
+const MAX_GROUPS_TRIED: u64 = 64;
 
 /// A piece that a disk should have according to the metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,11 +40,11 @@ impl State {
         let seed = random
             .first_chunk()
             .map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        for i in 0..TRIES {
+        for i in 0..MAX_GROUPS_TRIED {
             let group = groups[(seed.wrapping_add(i) % groups.len() as u64) as usize];
             // Search the group from a random chunk ID, and fall back to the start of the group.
             for from in [Some(random), None] {
-                if let Some(expected) = self.first_from(&derived, disk, group, from)? {
+                if let Some(expected) = self.first_piece_from(&derived, disk, group, from)? {
                     return Ok(Some(expected));
                 }
             }
@@ -55,7 +55,7 @@ impl State {
     /// Returns the piece that `disk` should have of the first chunk at or after a position in a
     /// placement group. `from` holds the random bytes that select the position; `None` means the
     /// start of the group.
-    fn first_from(
+    fn first_piece_from(
         &self,
         derived: &Derived,
         disk: DiskId,
@@ -91,14 +91,14 @@ impl State {
             .and_then(|id| <[u8; 32]>::try_from(id).ok())
             .map(ChunkId);
         match id.filter(|id| *id <= high) {
-            Some(chunk) => self.expected(derived, disk, pool, chunk),
+            Some(chunk) => self.expected_piece(derived, disk, pool, chunk),
             None => Ok(None),
         }
     }
 
     /// Returns the piece of `chunk` that `disk` should have. Returns `None` if the disk has no clean slot for
     /// it, the piece has a repair ticket or an unknown digest, or the chunk is absent or condemned.
-    fn expected(
+    fn expected_piece(
         &self,
         derived: &Derived,
         disk: DiskId,
@@ -143,7 +143,7 @@ impl State {
     /// Returns whether `disk` should still have this piece.
     pub fn still_expects(&self, disk: DiskId, expected: &Expected) -> Result<bool, StoreError> {
         let derived = self.read();
-        let now = self.expected(&derived, disk, expected.pool, expected.chunk)?;
+        let now = self.expected_piece(&derived, disk, expected.pool, expected.chunk)?;
         Ok(now.as_ref() == Some(expected))
     }
 }

@@ -9,7 +9,7 @@ use wmall_proto::{BucketName, FileId, RpcError, Topology, codec};
 
 use super::QueryError;
 use crate::derived::Counters;
-use crate::history::{Located, highest_origin};
+use crate::history::{VersionOrMarker, highest_origin};
 use crate::lists::StoredFile;
 use crate::txn::{Txn, decode};
 use crate::{State, keys};
@@ -20,7 +20,7 @@ const PAGE_BYTES: usize = 512 << 10;
 /// Returns `number`, or an origin derived from `written_ms` if `number` is too high to be a
 /// timestamp. The last three digits are kept, to distinguish versions written in the same
 /// millisecond.
-fn plausible(number: u64, written_ms: u64) -> u64 {
+fn plausible_origin(number: u64, written_ms: u64) -> u64 {
     if number > highest_origin(written_ms) {
         written_ms * 1000 + number % 1000
     } else {
@@ -68,17 +68,17 @@ impl State {
 
         Ok(match txn.locate(&wanted)? {
             None => None,
-            Some(Located::Marker(marker)) => Some(VersionRecord {
+            Some(VersionOrMarker::Marker(marker)) => Some(VersionRecord {
                 name,
                 id,
-                origin: plausible(marker.number, marker.marker_ms.unwrap_or(0)),
+                origin: plausible_origin(marker.number, marker.marker_ms.unwrap_or(0)),
                 content: None,
                 properties: Properties::default(),
             }),
-            Some(Located::Version(version)) => Some(VersionRecord {
+            Some(VersionOrMarker::Version(version)) => Some(VersionRecord {
                 name,
                 id,
-                origin: plausible(
+                origin: plausible_origin(
                     txn.origin(&version.key, &version.record)?,
                     version.record.modified_ms,
                 ),

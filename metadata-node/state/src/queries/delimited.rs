@@ -12,10 +12,11 @@ use crate::{State, keys};
 const FIRST_STEP: usize = 2;
 
 impl State {
-    pub(super) fn delimited(
+    pub(super) fn list_delimited(
         &self,
         bucket: &BucketName,
-        (prefix, delimiter): (&str, &str),
+        prefix: &str,
+        delimiter: &str,
         after: Option<&ObjectName>,
         limit: u32,
     ) -> Result<QueryReply, QueryError> {

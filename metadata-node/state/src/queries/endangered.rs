@@ -11,23 +11,23 @@ use wmall_proto::grade::Grade;
 use wmall_proto::pool::Bucket;
 use wmall_proto::{BucketName, ChunkId, FileId, ObjectName, PoolId};
 
-use super::places::Places;
+use super::places::DiskLocations;
 use super::{UnavailableDisks, object_entry};
 use crate::file_pools::pool_to_read;
 use crate::lists::StoredFile;
-use crate::txn::{Txn, decode, each};
+use crate::txn::{Txn, decode, for_each_pair};
 use crate::{State, keys};
 
 impl State {
     /// Returns a function that grades chunks as they are now.
     fn grader(
         &self,
-        silent: &UnavailableDisks,
+        unavailable: &UnavailableDisks,
     ) -> Result<impl FnMut(PoolId, &ChunkId) -> Option<Grade> + use<>, StoreError> {
         let derived = self.read();
-        let ticketed = self.ticketed(&derived)?;
+        let ticketed = self.ticketed_slots(&derived)?;
         let topology = derived.topology.clone();
-        let places = Places::new(&topology, silent);
+        let places = DiskLocations::new(&topology, unavailable);
         let mut rows = BTreeMap::new();
 
         Ok(move |pool: PoolId, chunk: &ChunkId| {
@@ -51,12 +51,12 @@ impl State {
     #[doc(hidden)]
     pub fn endangered(
         &self,
-        silent: &UnavailableDisks,
+        unavailable: &UnavailableDisks,
         mut found: impl FnMut(Option<(BucketName, ObjectName)>, u64, Grade),
     ) -> Result<(), StoreError> {
         let store = &*self.store;
         let txn = Txn::new(store);
-        let mut grade_of = self.grader(silent)?;
+        let mut grade_of = self.grader(unavailable)?;
         let mut visit = |name: Option<(BucketName, ObjectName)>, id: FileId| {
             let Some(StoredFile { mut record, lists }) = txn.get(&keys::file(&id))? else {
                 return Ok(());
@@ -92,7 +92,7 @@ impl State {
             Ok(())
         };
 
-        each(store, keys::OBJECTS, |key, value| {
+        for_each_pair(store, keys::OBJECTS, |key, value| {
             let Some(bucket) = keys::bucket_in(key) else {
                 return Ok(());
             };
@@ -100,12 +100,12 @@ impl State {
             visit(Some((bucket, entry.name)), entry.record.file)
         })?;
 
-        each(store, keys::TRASH, |key, value| {
+        for_each_pair(store, keys::TRASH, |key, value| {
             let name = keys::parse_trash(key).map(|(bucket, name, _)| (bucket, name));
             visit(name, decode::<TrashRecord>(value)?.object.file)
         })?;
 
-        each(store, keys::FILES, |key, value| match key.last_chunk() {
+        for_each_pair(store, keys::FILES, |key, value| match key.last_chunk() {
             Some(id) if decode::<StoredFile>(value)?.record.pin != Pin::None => {
                 visit(None, FileId(*id))
             }

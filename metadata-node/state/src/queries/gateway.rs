@@ -33,7 +33,7 @@ impl State {
             .transpose()
     }
 
-    pub(super) fn described(
+    pub(super) fn object_with_attributes(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -54,7 +54,7 @@ impl State {
     }
 
     /// Adds the stored ETags to a listing.
-    pub(super) fn tagged(
+    pub(super) fn add_etags(
         &self,
         bucket: &BucketName,
         listing: QueryReply,

@@ -14,9 +14,9 @@ use wmall_proto::rpc::QueryReply;
 use wmall_proto::{ChunkId, DiskId, NodeName, PgId, PoolId, RpcError, Topology};
 
 use crate::derived::Derived;
-use crate::queries::places::Places;
+use crate::queries::places::DiskLocations;
 use crate::queries::{QueryError, UnavailableDisks};
-use crate::txn::{decode, each};
+use crate::txn::{decode, for_each_pair};
 use crate::{State, keys};
 
 /// Number of placement groups per response.
@@ -35,26 +35,26 @@ struct GroupTickets {
 pub type Margins = BTreeMap<(PoolId, Option<usize>), u64>;
 
 /// Slots with repair tickets, by placement group and chunk.
-type Ticketed = BTreeMap<PgKey, BTreeMap<ChunkId, Vec<u8>>>;
+type TicketedSlots = BTreeMap<PgKey, BTreeMap<ChunkId, Vec<u8>>>;
 
 impl State {
     /// Counts all chunks by redundancy grade.
-    pub fn grades(&self, silent: &UnavailableDisks) -> Result<GradeCounts, StoreError> {
-        let (topology, parts) = self.parts(|_, _| true)?;
-        Ok(count(&topology, &parts, silent))
+    pub fn grades(&self, unavailable: &UnavailableDisks) -> Result<GradeCounts, StoreError> {
+        let (topology, parts) = self.group_tickets(|_, _| true)?;
+        Ok(count_grades(&topology, &parts, unavailable))
     }
 
     /// Counts all chunks by redundancy grade and by [`Margins`] in one pass.
     pub fn grades_and_margins(
         &self,
-        silent: &UnavailableDisks,
+        unavailable: &UnavailableDisks,
     ) -> Result<(GradeCounts, Margins), StoreError> {
-        let (topology, parts) = self.parts(|_, _| true)?;
+        let (topology, parts) = self.group_tickets(|_, _| true)?;
 
         let mut margins = Margins::new();
-        let places = Places::new(&topology, silent);
+        let places = DiskLocations::new(&topology, unavailable);
         let groups = parts.iter().filter_map(|part| {
-            let facts = facts(&topology, &places, part)?;
+            let facts = group_facts(&topology, &places, part)?;
             facts.each(|pieces, chunks| {
                 *margins
                     .entry((part.key.0, margin(facts.scheme, pieces)))
@@ -72,7 +72,7 @@ impl State {
     pub fn grades_of(
         &self,
         of: &GradesOf,
-        silent: &UnavailableDisks,
+        unavailable: &UnavailableDisks,
     ) -> Result<GradesView, QueryError> {
         let topology = &self.topology();
         let involves =
@@ -90,20 +90,24 @@ impl State {
                     GradesOf::Disk(disk) => BTreeSet::from([*disk]),
                     _ => BTreeSet::new(),
                 };
-                let (topology, parts) = self.parts(|_, row| involves(row, &disks))?;
+                let (topology, parts) = self.group_tickets(|_, row| involves(row, &disks))?;
                 let lost = disks
                     .first()
                     .and_then(|d| topology.disks.get(d))
                     .map(|d| d.node.clone());
-                let without = count(&topology, &parts, &with(silent, &disks));
-                Ok(view(count(&topology, &parts, silent), without, lost))
+                let without = count_grades(&topology, &parts, &with_disks(unavailable, &disks));
+                Ok(view(
+                    count_grades(&topology, &parts, unavailable),
+                    without,
+                    lost,
+                ))
             }
             GradesOf::Pool(pool) if !topology.pools.contains_key(pool) => {
                 missing(format!("pool number {}", pool.0))
             }
             GradesOf::Pool(pool) => {
-                let (topology, parts) = self.parts(|key, _| key.0 == *pool)?;
-                Ok(worst_loss(&topology, &parts, silent))
+                let (topology, parts) = self.group_tickets(|key, _| key.0 == *pool)?;
+                Ok(worst_loss(&topology, &parts, unavailable))
             }
             GradesOf::Group(pool, pg) => {
                 let rows = topology.pools.get(pool).map_or(0, |t| t.rows.len());
@@ -113,13 +117,14 @@ impl State {
                         pg.0, pool.0
                     ));
                 }
-                let (topology, parts) = self.parts(|key, _| key == (*pool, *pg))?;
-                Ok(worst_loss(&topology, &parts, silent))
+                let (topology, parts) = self.group_tickets(|key, _| key == (*pool, *pg))?;
+                Ok(worst_loss(&topology, &parts, unavailable))
             }
             GradesOf::File { id, first } => {
                 let page = self.file_page(id, *first)?;
-                let (topology, parts) = self.parts_of(&page.record.pools, &page.chunks)?;
-                Ok(worst_loss(&topology, &parts, silent))
+                let (topology, parts) =
+                    self.group_tickets_of_chunks(&page.record.pools, &page.chunks)?;
+                Ok(worst_loss(&topology, &parts, unavailable))
             }
         }
     }
@@ -129,24 +134,25 @@ impl State {
         &self,
         pool: PoolId,
         first: u32,
-        silent: &UnavailableDisks,
+        unavailable: &UnavailableDisks,
     ) -> Result<QueryReply, QueryError> {
         let numbers = first..first.saturating_add(GROUPS_PER_PAGE);
-        let (topology, parts) = self.parts(|key, _| key.0 == pool && numbers.contains(&key.1.0))?;
+        let (topology, parts) =
+            self.group_tickets(|key, _| key.0 == pool && numbers.contains(&key.1.0))?;
         let each = parts
             .chunks(1)
-            .map(|part| worst_loss(&topology, part, silent));
+            .map(|part| worst_loss(&topology, part, unavailable));
         Ok(QueryReply::Groups(each.collect()))
     }
 
     /// Collects the chunk count and tickets of each placement group that `wanted` selects. Also returns the
     /// matching cluster map, so that grading needs no lock.
-    fn parts(
+    fn group_tickets(
         &self,
         wanted: impl Fn(PgKey, &PgRow) -> bool,
     ) -> Result<(Arc<Topology>, Vec<GroupTickets>), StoreError> {
         let derived = self.read();
-        let mut ticketed = self.ticketed(&derived)?;
+        let mut ticketed = self.ticketed_slots(&derived)?;
 
         let mut parts = Vec::new();
         for (&pool, table) in &derived.topology.pools {
@@ -172,7 +178,7 @@ impl State {
 
     /// Collects the chunk counts and tickets of `chunks` in each of `pools`, by placement group. Duplicate
     /// chunks count once.
-    fn parts_of(
+    fn group_tickets_of_chunks(
         &self,
         pools: &[PoolId],
         chunks: &[ChunkId],
@@ -188,7 +194,7 @@ impl State {
             }
         }
 
-        let mut ticketed = self.ticketed(&derived)?;
+        let mut ticketed = self.ticketed_slots(&derived)?;
         let part = |(key, chunks): (PgKey, BTreeSet<ChunkId>)| {
             let tickets = ticketed.remove(&key).unwrap_or_default().into_iter();
             let ticketed = tickets
@@ -208,10 +214,10 @@ impl State {
         ))
     }
 
-    pub(super) fn ticketed(&self, derived: &Derived) -> Result<Ticketed, StoreError> {
+    pub(super) fn ticketed_slots(&self, derived: &Derived) -> Result<TicketedSlots, StoreError> {
         let topology = &derived.topology;
-        let mut ticketed = Ticketed::new();
-        each(&*self.store, keys::TICKETS, |key, value| {
+        let mut ticketed = TicketedSlots::new();
+        for_each_pair(&*self.store, keys::TICKETS, |key, value| {
             let Some((disk, pool, chunk)) = keys::parse_ticket(key) else {
                 return Ok(());
             };
@@ -222,12 +228,12 @@ impl State {
 
             // A ticket of a move source matters only if that source is the one that counts for the slot.
             let slot = usize::from(ticket.slot);
-            let speaks = || {
+            let counted_source = || {
                 row.vouching_source(slot)
                     .filter(|_| row.dirty_at[slot].is_some())
                     .map(|s| s.disk)
             };
-            if row.slots.get(slot) == Some(&disk) || speaks() == Some(disk) {
+            if row.slots.get(slot) == Some(&disk) || counted_source() == Some(disk) {
                 ticketed
                     .entry(group)
                     .or_default()
@@ -250,25 +256,29 @@ fn disks_of(topology: &Topology, node: &NodeName) -> BTreeSet<DiskId> {
         .collect()
 }
 
-fn with(silent: &UnavailableDisks, disks: &BTreeSet<DiskId>) -> UnavailableDisks {
-    silent.iter().chain(disks).copied().collect()
+fn with_disks(unavailable: &UnavailableDisks, disks: &BTreeSet<DiskId>) -> UnavailableDisks {
+    unavailable.iter().chain(disks).copied().collect()
 }
 
-fn count<'a>(
+fn count_grades<'a>(
     topology: &Topology,
     parts: impl IntoIterator<Item = &'a GroupTickets>,
-    silent: &UnavailableDisks,
+    unavailable: &UnavailableDisks,
 ) -> GradeCounts {
-    let places = Places::new(topology, silent);
+    let places = DiskLocations::new(topology, unavailable);
     tally(
         parts
             .into_iter()
-            .filter_map(|part| facts(topology, &places, part)),
+            .filter_map(|part| group_facts(topology, &places, part)),
     )
 }
 
 /// Builds the grading input for one placement group. Returns `None` if the group is not in the cluster map.
-fn facts(topology: &Topology, places: &Places, part: &GroupTickets) -> Option<GroupFacts> {
+fn group_facts(
+    topology: &Topology,
+    places: &DiskLocations,
+    part: &GroupTickets,
+) -> Option<GroupFacts> {
     let table = topology.pools.get(&part.key.0)?;
     let row = table.rows.get(part.key.1.0 as usize)?;
     Some(GroupFacts {
@@ -294,29 +304,29 @@ fn view(now: GradeCounts, without: GradeCounts, lost: Option<NodeName>) -> Grade
 fn worst_loss(
     topology: &Topology,
     parts: &[GroupTickets],
-    silent: &UnavailableDisks,
+    unavailable: &UnavailableDisks,
 ) -> GradesView {
-    let now = count(topology, parts, silent);
+    let now = count_grades(topology, parts, unavailable);
     let row = |part: &GroupTickets| topology.row(part.key);
     let badness = |c: &GradeCounts| (c.lost + c.unavailable, c.danger, c.warning);
 
     let mut worst = view(now, now, None);
     for node in topology.nodes.keys() {
         let disks = disks_of(topology, node);
-        if disks.iter().all(|d| silent.contains(d)) {
+        if disks.iter().all(|d| unavailable.contains(d)) {
             continue;
         }
 
-        let is_on_it = |p: &&GroupTickets| {
+        let is_on_node = |p: &&GroupTickets| {
             row(p).is_some_and(|r| r.holders().any(|(_, d)| disks.contains(&d)))
         };
-        let on_it: Vec<&GroupTickets> = parts.iter().filter(is_on_it).collect();
-        if on_it.is_empty() {
+        let groups_on_node: Vec<&GroupTickets> = parts.iter().filter(is_on_node).collect();
+        if groups_on_node.is_empty() {
             continue;
         }
 
-        let before = count(topology, on_it.iter().copied(), silent);
-        let mut without = count(topology, on_it, &with(silent, &disks));
+        let before = count_grades(topology, groups_on_node.iter().copied(), unavailable);
+        let mut without = count_grades(topology, groups_on_node, &with_disks(unavailable, &disks));
         Grade::ALL
             .into_iter()
             .for_each(|g| without.add(g, now.get(g).saturating_sub(before.get(g))));

@@ -8,7 +8,7 @@ use wmall_proto::identity::Scope;
 use wmall_proto::{BucketName, ChunkId, FileId, NodeName};
 
 use super::QueryError;
-use crate::commands::grants::Policy;
+use crate::commands::grants::GrantPolicy;
 use crate::lists::StoredFile;
 use crate::txn::decode;
 use crate::{State, keys};
@@ -17,12 +17,12 @@ use crate::{State, keys};
 const MAX_BUCKETS: usize = 256;
 
 impl State {
-    fn grant_policy(&self) -> Result<Option<Policy>, StoreError> {
+    fn grant_policy(&self) -> Result<Option<GrantPolicy>, StoreError> {
         Ok(self
             .store
             .get(keys::GRANTS)?
             .as_deref()
-            .map(decode::<Policy>)
+            .map(decode::<GrantPolicy>)
             .transpose()?
             .filter(|policy| policy.is_wanted))
     }
@@ -42,7 +42,7 @@ impl State {
             .store
             .get(keys::GRANTS)?
             .as_deref()
-            .map(decode::<Policy>)
+            .map(decode::<GrantPolicy>)
             .transpose()?
             .is_some_and(|policy| policy.cursor.is_some()))
     }
@@ -51,7 +51,7 @@ impl State {
     pub fn enforcement(&self) -> Result<Enforcement, StoreError> {
         Ok(match self.grant_policy()? {
             None => Enforcement::Off,
-            Some(Policy {
+            Some(GrantPolicy {
                 cursor: Some(_), ..
             }) => Enforcement::Indexing,
             Some(_) => Enforcement::On,
@@ -65,7 +65,7 @@ impl State {
             let Some(bucket) = &scope.bucket else {
                 return Ok(true);
             };
-            if self.refers(bucket, "", file)? {
+            if self.refers_to_file(bucket, "", file)? {
                 return Ok(true);
             }
         }
@@ -76,7 +76,7 @@ impl State {
     pub fn is_published(&self, file: &FileId, as_object: bool) -> Result<bool, StoreError> {
         let kind = if as_object { "o" } else { "" };
         let publishes = |bucket: &BucketName| {
-            Ok(self.counts_as_public(bucket)? && self.refers(bucket, kind, file)?)
+            Ok(self.counts_as_public(bucket)? && self.refers_to_file(bucket, kind, file)?)
         };
         Ok(!self.is_access_held()? && self.any_bucket(file, publishes)?)
     }
@@ -89,7 +89,8 @@ impl State {
     /// Like [`Self::is_readable`], but removed versions and removed files do not count.
     pub fn is_current(&self, file: &FilePage, scopes: &[Scope]) -> Result<bool, StoreError> {
         let has = |bucket: &BucketName| {
-            Ok(self.refers(bucket, "o", &file.id)? || self.refers(bucket, "P", &file.id)?)
+            Ok(self.refers_to_file(bucket, "o", &file.id)?
+                || self.refers_to_file(bucket, "P", &file.id)?)
         };
 
         for scope in scopes {
@@ -108,7 +109,12 @@ impl State {
 
     /// Returns whether the bucket has a record that refers to the file. `kind` is the first letter
     /// of the record's key (`o` for objects, `P` for multipart parts), or empty for any record.
-    fn refers(&self, bucket: &BucketName, kind: &str, file: &FileId) -> Result<bool, StoreError> {
+    fn refers_to_file(
+        &self,
+        bucket: &BucketName,
+        kind: &str,
+        file: &FileId,
+    ) -> Result<bool, StoreError> {
         let prefix = [&keys::references_in(file, bucket), kind.as_bytes()].concat();
         Ok(!self.store.scan(&prefix, None, 1)?.is_empty())
     }

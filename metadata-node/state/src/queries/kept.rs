@@ -16,9 +16,9 @@ use wmall_proto::versions::KEPT_MS;
 use wmall_proto::{ChunkId, FileId, PoolId};
 
 use crate::command::Due;
-use crate::lists::{Release, StoredFile};
+use crate::lists::{QueuedRelease, StoredFile};
 use crate::staged::StagedPart;
-use crate::txn::{Txn, decode, each};
+use crate::txn::{Txn, decode, for_each_pair};
 use crate::{State, keys};
 
 /// Shared files or chunks beyond this number count as live, which bounds the scan's memory.
@@ -47,15 +47,15 @@ impl<K: Ord> SharedItems<K> {
     }
 }
 
-struct Scan<'a> {
+struct KeptChunkScan<'a> {
     txn: Txn<'a>,
     files: SharedItems<FileId>,
     chunks: SharedItems<(PoolId, ChunkId)>,
     found: KeptChunks,
 }
 
-impl Scan<'_> {
-    fn file(&mut self, id: FileId, reference: Reference) -> Result<(), StoreError> {
+impl KeptChunkScan<'_> {
+    fn visit_file(&mut self, id: FileId, reference: Reference) -> Result<(), StoreError> {
         let Some(StoredFile { record, lists }) = self.txn.get(&keys::file(&id))? else {
             return Ok(());
         };
@@ -63,13 +63,13 @@ impl Scan<'_> {
         let total = record.references + u64::from(record.pin != Pin::None);
         if let Some(reference) = self.files.count(id, total, reference) {
             for list in lists {
-                self.list(list, &record.pools, reference)?;
+                self.visit_list(list, &record.pools, reference)?;
             }
         }
         Ok(())
     }
 
-    fn list(
+    fn visit_list(
         &mut self,
         list: u64,
         pools: &[PoolId],
@@ -78,13 +78,18 @@ impl Scan<'_> {
         let ids: Vec<ChunkId> = self.txn.get(&keys::list(list))?.unwrap_or_default();
         for pool in pools {
             for id in &ids {
-                self.chunk(*pool, *id, reference)?;
+                self.visit_chunk(*pool, *id, reference)?;
             }
         }
         Ok(())
     }
 
-    fn chunk(&mut self, pool: PoolId, id: ChunkId, reference: Reference) -> Result<(), StoreError> {
+    fn visit_chunk(
+        &mut self,
+        pool: PoolId,
+        id: ChunkId,
+        reference: Reference,
+    ) -> Result<(), StoreError> {
         if let Some(record) = self.txn.get::<ChunkRecord>(&keys::chunk(pool, &id))?
             && let Some((reason, until_ms)) =
                 self.chunks.count((pool, id), record.references, reference)
@@ -112,7 +117,7 @@ impl State {
     #[doc(hidden)]
     pub fn kept_chunks(&self, upload_grace_ms: u64) -> Result<KeptChunks, StoreError> {
         let store = &*self.store;
-        let mut scan = Scan {
+        let mut scan = KeptChunkScan {
             txn: Txn::new(store),
             files: SharedItems(BTreeMap::new()),
             chunks: SharedItems(BTreeMap::new()),
@@ -121,51 +126,55 @@ impl State {
 
         // Chunks only move towards deletion, so scanning the last stage first counts no chunk
         // twice.
-        each(
+        for_each_pair(
             store,
             keys::CONDEMNED,
             |key, _| match keys::parse_condemned(key) {
-                Some((since_ms, pool, id)) => scan.chunk(pool, id, (KeptFor::Deletion, since_ms)),
+                Some((since_ms, pool, id)) => {
+                    scan.visit_chunk(pool, id, (KeptFor::Deletion, since_ms))
+                }
                 None => Ok(()),
             },
         )?;
 
         let released = (KeptFor::Deletion, self.clock().now_ms);
-        each(
+        for_each_pair(
             store,
             keys::RELEASES,
             |key, value| match keys::parse_release(key) {
-                Some(list) => scan.list(list, &decode::<Release>(value)?.pools, released),
+                Some(list) => {
+                    scan.visit_list(list, &decode::<QueuedRelease>(value)?.pools, released)
+                }
                 None => Ok(()),
             },
         )?;
 
-        each(store, keys::TRASH, |_, value| {
+        for_each_pair(store, keys::TRASH, |_, value| {
             let TrashRecord { object, due_ms, .. } = decode(value)?;
             let reason = if due_ms < KEPT_MS {
                 KeptFor::Undelete
             } else {
                 KeptFor::OldVersion
             };
-            scan.file(object.file, (reason, due_ms))
+            scan.visit_file(object.file, (reason, due_ms))
         })?;
 
-        each(store, keys::DUE, |key, _| match keys::parse_due(key) {
-            Some((due_ms, Due::Pin(file))) => scan.file(file, (KeptFor::Undelete, due_ms)),
+        for_each_pair(store, keys::DUE, |key, _| match keys::parse_due(key) {
+            Some((due_ms, Due::Pin(file))) => scan.visit_file(file, (KeptFor::Undelete, due_ms)),
             Some((due_ms, Due::Multipart(upload))) => {
-                each(store, &keys::parts_of(&upload), |_, value| {
-                    scan.file(decode::<Part>(value)?.file, (KeptFor::Upload, due_ms))
+                for_each_pair(store, &keys::parts_of(&upload), |_, value| {
+                    scan.visit_file(decode::<Part>(value)?.file, (KeptFor::Upload, due_ms))
                 })
             }
             _ => Ok(()),
         })?;
 
-        each(store, keys::UPLOAD_PARTS, |key, value| {
+        for_each_pair(store, keys::UPLOAD_PARTS, |key, value| {
             let Some((upload, pool, _)) = keys::parse_upload_part(key) else {
                 return Ok(());
             };
             let fenced_ms = upload.started_ms().saturating_add(upload_grace_ms);
-            scan.list(
+            scan.visit_list(
                 decode::<StagedPart>(value)?.list,
                 &[pool],
                 (KeptFor::Upload, fenced_ms),

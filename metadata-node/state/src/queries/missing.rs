@@ -17,13 +17,13 @@ use wmall_proto::{ChunkId, DiskId, Topology};
 use crate::apply::groups_of;
 use crate::derived::Derived;
 use crate::keys::below;
-use crate::queries::places::Places;
+use crate::queries::places::DiskLocations;
 use crate::queries::{UnavailableDisks, piece_bytes};
 use crate::txn::decode;
 use crate::{State, keys};
 
 /// Maximum number of pieces per page.
-const PAGE: usize = 1024;
+const PIECES_PER_PAGE: usize = 1024;
 /// Limits on the placement groups, pieces and bytes in one listing. The last group may exceed the piece and
 /// byte limits. Short listings let the disk re-prioritize often, and let the leader plan more moves to it
 /// while it is still busy.
@@ -49,11 +49,11 @@ impl State {
         &self,
         disk: DiskId,
         listing: Listing<'_>,
-        silent: &UnavailableDisks,
+        unavailable: &UnavailableDisks,
     ) -> Result<Response, StoreError> {
         let derived = self.read();
         let groups = match listing.groups {
-            [] => most_urgent(&derived, disk, listing.exclude, silent),
+            [] => most_urgent_groups(&derived, disk, listing.exclude, unavailable),
             chosen => chosen.to_vec(),
         };
         let as_of = derived.index();
@@ -63,7 +63,7 @@ impl State {
         let is_dirty = |group: &&PgKey| derived.topology.dirty_at(**group, disk).is_some();
         let dirty: Vec<PgKey> = groups.iter().filter(is_dirty).copied().collect();
         for &group in &groups {
-            let next = self.list_group(&derived, (disk, group), listing.after, &mut pieces)?;
+            let next = self.list_group(&derived, disk, group, listing.after, &mut pieces)?;
             if next.is_some() {
                 return Ok(Response::Missing {
                     pieces,
@@ -91,7 +91,8 @@ impl State {
     fn list_group(
         &self,
         derived: &Derived,
-        (disk, (pool, pg)): (DiskId, PgKey),
+        disk: DiskId,
+        (pool, pg): PgKey,
         after: Option<&IdPage>,
         pieces: &mut Vec<MissingPiece>,
     ) -> Result<Option<IdPage>, StoreError> {
@@ -124,7 +125,7 @@ impl State {
         let within = after.filter(|a| (a.pool, a.chunk) >= (pool, low));
         let mut from = within.map_or_else(|| below(&key(&low)), |a| key(&a.chunk));
         loop {
-            let page = self.store.scan(&prefix, Some(&from), PAGE)?;
+            let page = self.store.scan(&prefix, Some(&from), PIECES_PER_PAGE)?;
             for (found, value) in &page {
                 let Some(chunk) = found.last_chunk::<32>().copied().map(ChunkId) else {
                     continue;
@@ -151,13 +152,13 @@ impl State {
                     });
                 }
 
-                if pieces.len() >= PAGE {
+                if pieces.len() >= PIECES_PER_PAGE {
                     return Ok(Some(IdPage { pool, chunk }));
                 }
             }
 
             match page.last() {
-                Some((last, _)) if page.len() == PAGE => from.clone_from(last),
+                Some((last, _)) if page.len() == PIECES_PER_PAGE => from.clone_from(last),
                 _ => return Ok(None),
             }
         }
@@ -169,39 +170,39 @@ type KeyOf = Box<dyn Fn(&ChunkId) -> Vec<u8>>;
 
 /// Selects the placement groups that a disk should backfill next: those that can tolerate the fewest further
 /// losses. Groups that cannot be read at the moment come last. The result is sorted by key.
-fn most_urgent(
+fn most_urgent_groups(
     derived: &Derived,
     disk: DiskId,
     exclude: &[PgKey],
-    silent: &UnavailableDisks,
+    unavailable: &UnavailableDisks,
 ) -> Vec<PgKey> {
     let topology = &derived.topology;
     let exclude: BTreeSet<&PgKey> = exclude.iter().collect();
-    let places = Places::new(topology, silent);
+    let places = DiskLocations::new(topology, unavailable);
 
-    let mut owed: Vec<(usize, PgKey, u64)> = groups_of(topology, disk)
+    let mut candidates: Vec<(usize, PgKey, u64)> = groups_of(topology, disk)
         .into_iter()
         .filter(|group| !exclude.contains(group))
         .filter_map(|group| {
             let pieces = missing_piece_count(derived, disk, group)?;
             Some((
-                tolerable_losses((topology, &places), disk, group, silent),
+                tolerable_losses(topology, &places, disk, group, unavailable),
                 group,
                 pieces,
             ))
         })
         .collect();
-    owed.sort_unstable();
+    candidates.sort_unstable();
 
-    let first = owed.first().map(|(losses, ..)| *losses);
+    let fewest_losses = candidates.first().map(|(losses, ..)| *losses);
     let mut groups = Vec::new();
     let mut pieces = 0;
     let mut bytes = 0u64;
-    for (losses, group, more) in owed {
+    for (losses, group, more) in candidates {
         let full = groups.len() == LISTING_MAX_GROUPS
             || pieces >= LISTING_MAX_PIECES
             || bytes >= LISTING_MAX_BYTES;
-        if Some(losses) != first || full {
+        if Some(losses) != fewest_losses || full {
             break;
         }
         groups.push(group);
@@ -226,10 +227,11 @@ fn missing_piece_count(derived: &Derived, disk: DiskId, group: PgKey) -> Option<
 /// 0 if the chunk is readable only through the source of a move, and `usize::MAX` (lowest priority) if it is
 /// unreadable.
 fn tolerable_losses(
-    (topology, places): (&Topology, &Places),
+    topology: &Topology,
+    places: &DiskLocations,
     disk: DiskId,
     group: PgKey,
-    silent: &UnavailableDisks,
+    unavailable: &UnavailableDisks,
 ) -> usize {
     let Some(table) = topology.pools.get(&group.0) else {
         return usize::MAX;
@@ -243,15 +245,17 @@ fn tolerable_losses(
     let ticketed = own.filter(|slot| row.dirty_at[*slot].is_none());
     let facts = places.row_facts(row);
     let live = |slot: &usize| facts[*slot].state == PieceState::Live && Some(*slot) != ticketed;
-    let answers = |slot: &usize| {
+    let has_available_source = |slot: &usize| {
         row.sources[*slot]
             .iter()
-            .any(|source| !silent.contains(&source.disk))
+            .any(|source| !unavailable.contains(&source.disk))
     };
 
     let slots = || 0..row.slots.len();
     let needed = table.pool.scheme.needed();
-    let readable = slots().filter(|slot| live(slot) || answers(slot)).count();
+    let readable = slots()
+        .filter(|slot| live(slot) || has_available_source(slot))
+        .count();
     match slots().filter(live).count().checked_sub(needed) {
         None if readable >= needed => 0,
         losses => losses.unwrap_or(usize::MAX),

@@ -38,7 +38,7 @@ use wmall_proto::{
 
 use crate::derived::{Counters, Derived};
 use crate::lists::StoredFile;
-use crate::queries::places::Places;
+use crate::queries::places::DiskLocations;
 use crate::txn::decode;
 use crate::{State, keys};
 pub use challenge_targets::Expected;
@@ -109,14 +109,14 @@ impl State {
     pub fn query(
         &self,
         query: &Query,
-        silent: &UnavailableDisks,
+        unavailable: &UnavailableDisks,
     ) -> Result<QueryReply, QueryError> {
         let answer = match query {
             Query::MovePlan(request, cursor) => self.plan_move(request, cursor),
             Query::RulePlan(bucket, rule, cursor) => self.plan_rule(bucket, rule, cursor),
-            Query::Groups { pool, first } => self.grades_of_groups(*pool, *first, silent),
-            Query::Grades(of) => self.grades_of(of, silent).map(QueryReply::Grades),
-            _ => self.answer(query, silent),
+            Query::Groups { pool, first } => self.grades_of_groups(*pool, *first, unavailable),
+            Query::Grades(of) => self.grades_of(of, unavailable).map(QueryReply::Grades),
+            _ => self.answer(query, unavailable),
         };
 
         if let Err(QueryError::Store(error)) = &answer {
@@ -125,7 +125,11 @@ impl State {
         answer
     }
 
-    fn answer(&self, query: &Query, silent: &UnavailableDisks) -> Result<QueryReply, QueryError> {
+    fn answer(
+        &self,
+        query: &Query,
+        unavailable: &UnavailableDisks,
+    ) -> Result<QueryReply, QueryError> {
         let derived = self.read();
         match query {
             Query::File { id, first } => Ok(QueryReply::File(match self.file_page(id, *first) {
@@ -145,8 +149,8 @@ impl State {
                 delimiter,
                 after,
                 limit,
-            } => self.delimited(bucket, (prefix, delimiter), after.as_ref(), *limit),
-            Query::Described(bucket, name) => self.described(bucket, name),
+            } => self.list_delimited(bucket, prefix, delimiter, after.as_ref(), *limit),
+            Query::Described(bucket, name) => self.object_with_attributes(bucket, name),
             Query::Tagged {
                 bucket,
                 prefix,
@@ -156,9 +160,9 @@ impl State {
             } => {
                 let listing = match delimiter.as_str() {
                     "" => self.objects(bucket, prefix, after.as_ref(), *limit),
-                    _ => self.delimited(bucket, (prefix, delimiter), after.as_ref(), *limit),
+                    _ => self.list_delimited(bucket, prefix, delimiter, after.as_ref(), *limit),
                 };
-                self.tagged(bucket, listing?)
+                self.add_etags(bucket, listing?)
             }
             Query::Public(bucket) => self.is_public(bucket).map(QueryReply::Public),
             Query::Keys(after) => self.access_keys(after.as_ref()),
@@ -191,7 +195,7 @@ impl State {
                     .transpose()?;
                 Ok(QueryReply::Keyring(self.bucket(name)?, keyring))
             }
-            Query::Chunk(id) => self.chunk_views(&derived, id, silent),
+            Query::Chunk(id) => self.chunk_views(&derived, id, unavailable),
             Query::Trash {
                 bucket,
                 prefix,
@@ -218,8 +222,8 @@ impl State {
                 Ok(QueryReply::Users { users, more })
             }
             Query::Audit { first, limit } => {
-                let after = first.checked_sub(1).map(keys::act);
-                let (pairs, more) = self.page(keys::ACTS, after.as_deref(), *limit)?;
+                let after = first.checked_sub(1).map(keys::audit_record);
+                let (pairs, more) = self.page(keys::AUDIT_RECORDS, after.as_deref(), *limit)?;
                 let lines = pairs
                     .iter()
                     .map(|(_, value)| decode(value))
@@ -458,12 +462,12 @@ impl State {
         &self,
         derived: &Derived,
         id: &ChunkId,
-        silent: &UnavailableDisks,
+        unavailable: &UnavailableDisks,
     ) -> Result<QueryReply, QueryError> {
         let mut views = Vec::new();
         for &pool in derived.topology.pools.keys() {
             if let Some(record) = self.chunk_record(pool, id)? {
-                views.extend(self.chunk_view(derived, pool, id, record, silent)?);
+                views.extend(self.chunk_view(derived, pool, id, record, unavailable)?);
             }
         }
 
@@ -479,14 +483,14 @@ impl State {
         pool: PoolId,
         id: &ChunkId,
         record: wmall_proto::chunk::ChunkRecord,
-        silent: &UnavailableDisks,
+        unavailable: &UnavailableDisks,
     ) -> Result<Option<ChunkView>, StoreError> {
         let topology = &derived.topology;
         let Some((_, row)) = topology.row_of(pool, id) else {
             return Ok(None);
         };
 
-        let places = Places::new(topology, silent);
+        let places = DiskLocations::new(topology, unavailable);
         let mut facts = places.row_facts(row);
         let mut pieces = Vec::new();
         for (slot, fact) in facts.iter_mut().enumerate() {
@@ -494,7 +498,7 @@ impl State {
             // for later ones.
             let dirty = row.dirty_at[slot].is_some();
             let source = row.vouching_source(slot).filter(|_| dirty);
-            let speaks = source
+            let counted_source = source
                 .filter(|s| record.committed_at <= s.since)
                 .map(|s| s.disk);
             let own = row.slots[slot];
@@ -504,11 +508,11 @@ impl State {
                 }
             }
 
-            let speaking = match speaks {
+            let disk_states = match counted_source {
                 Some(disk) => vec![(disk, fact.state), (own, PieceState::Missing)],
                 None => vec![(own, fact.state)],
             };
-            for (disk, state) in speaking {
+            for (disk, state) in disk_states {
                 let Some(info) = topology.disks.get(&disk) else {
                     continue;
                 };
@@ -539,11 +543,11 @@ impl State {
     }
 
     /// Returns the state of every placement group, as input for the repair planner.
-    pub fn group_facts(&self, silent: &UnavailableDisks) -> Vec<GroupFact> {
+    pub fn group_facts(&self, unavailable: &UnavailableDisks) -> Vec<GroupFact> {
         let derived = self.read();
         let topology = &derived.topology;
         let mut groups = Vec::new();
-        let places = Places::new(topology, silent);
+        let places = DiskLocations::new(topology, unavailable);
 
         for (&pool, table) in &topology.pools {
             let scheme = table.pool.scheme;

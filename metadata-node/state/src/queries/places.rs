@@ -13,24 +13,24 @@ use wmall_proto::{DiskId, NodeName, Topology, ZoneName};
 
 /// Location and availability of one disk.
 #[derive(Debug, Clone, Copy)]
-struct Place {
+struct DiskLocation {
     /// Indexes of the disk's node and zone. `None` if the node is not in the cluster map.
     at: Option<(usize, usize)>,
     state: PieceState,
 }
 
 /// Location and availability of all disks.
-pub(crate) struct Places {
+pub(crate) struct DiskLocations {
     /// Indexed by disk ID. IDs are assigned sequentially, so the table is dense.
-    disks: Vec<Option<Place>>,
+    disks: Vec<Option<DiskLocation>>,
     /// Number of zones that have a disk with non-zero weight.
     zones: usize,
 }
 
-impl Places {
+impl DiskLocations {
     /// Builds the table from the cluster map. Pieces on unavailable disks are suspect rather than
     /// missing, since those disks may return.
-    pub(crate) fn new(topology: &Topology, silent: &BTreeSet<DiskId>) -> Self {
+    pub(crate) fn new(topology: &Topology, unavailable: &BTreeSet<DiskId>) -> Self {
         let mut zones: BTreeMap<&ZoneName, usize> = BTreeMap::new();
         let mut nodes: BTreeMap<&NodeName, (usize, usize)> = BTreeMap::new();
         for (number, node) in topology.nodes.values().enumerate() {
@@ -46,25 +46,25 @@ impl Places {
             .last_key_value()
             .map_or(0, |(disk, _)| disk.0 as usize + 1);
         let mut disks = vec![None; end];
-        let mut weighty = BTreeSet::new();
+        let mut zones_with_weight = BTreeSet::new();
         for disk in topology.disks.values() {
             let at = nodes.get(&disk.node).copied();
-            let state = if silent.contains(&disk.id) {
+            let state = if unavailable.contains(&disk.id) {
                 PieceState::Suspect
             } else {
                 PieceState::Live
             };
-            disks[disk.id.0 as usize] = Some(Place { at, state });
-            weighty.extend(at.filter(|_| disk.weight > 0).map(|(_, zone)| zone));
+            disks[disk.id.0 as usize] = Some(DiskLocation { at, state });
+            zones_with_weight.extend(at.filter(|_| disk.weight > 0).map(|(_, zone)| zone));
         }
 
         Self {
             disks,
-            zones: weighty.len(),
+            zones: zones_with_weight.len(),
         }
     }
 
-    fn of(&self, disk: DiskId) -> Option<Place> {
+    fn of(&self, disk: DiskId) -> Option<DiskLocation> {
         self.disks.get(disk.0 as usize).copied().flatten()
     }
 

@@ -8,7 +8,7 @@ use wmall_proto::range::{LISTED, RangeClaim, RangeSum, RangeVerdict};
 use crate::{State, keys};
 
 /// Number of chunk records read per scan.
-const PAGE: usize = 4096;
+const RECORDS_PER_SCAN: usize = 4096;
 
 impl State {
     /// Compares a disk's range fingerprint with the metadata, ignoring chunks that have repair tickets.
@@ -40,15 +40,15 @@ impl State {
             return Ok(RangeVerdict::NotNow);
         };
 
-        let news = derived.feed.items_after(claim.feed);
-        let changes = |item: &FeedItem| match item {
+        let newer_items = derived.feed.items_after(claim.feed);
+        let affects_range = |item: &FeedItem| match item {
             FeedItem::Committed { chunk, .. } | FeedItem::Deleted(chunk) => {
                 chunk.pool == range.pool && within(&chunk.chunk)
             }
             FeedItem::Released { .. } | FeedItem::Fenced { .. } => false,
         };
-        let changed = match news {
-            Some(mut items) => items.any(changes),
+        let changed = match newer_items {
+            Some(mut items) => items.any(affects_range),
             None => true,
         };
         if group != last || changed {
@@ -65,7 +65,7 @@ impl State {
         let mut after = crate::keys::below(&keys::chunk(range.pool, &range.low));
 
         'pages: loop {
-            let page = self.store.scan(&prefix, Some(&after), PAGE)?;
+            let page = self.store.scan(&prefix, Some(&after), RECORDS_PER_SCAN)?;
             let Some((end, _)) = page.last() else { break };
             after.clone_from(end);
             for (key, _) in &page {

@@ -67,7 +67,7 @@ impl RuleKind {
 }
 
 /// An upload, delete marker, object or removed version that a scan has found.
-struct Version {
+struct ScannedItem {
     name: ObjectName,
     item: Item,
     /// `None` for a delete marker or an upload.
@@ -131,12 +131,12 @@ impl State {
     }
 
     /// Returns the next items with a prefix: uploads, delete markers, objects and removed versions, in the order of their keys.
-    fn items(
+    fn scan_items(
         &self,
         bucket: &Bucket,
         prefix: &str,
         cursor: &Cursor,
-    ) -> Result<(Vec<Version>, Option<Cursor>), StoreError> {
+    ) -> Result<(Vec<ScannedItem>, Option<Cursor>), StoreError> {
         let name = &bucket.name;
         let mut pairs = Vec::new();
         for base in [
@@ -159,21 +159,21 @@ impl State {
         for pair @ (key, value) in &pairs {
             if key.starts_with(&keys::objects(name)) {
                 let entry = object_entry(&keys::objects(name), pair)?;
-                versions.push(Version {
+                versions.push(ScannedItem {
                     name: entry.name,
                     item: Item::Current,
                     record: Some(entry.record),
                 });
             } else if key.starts_with(&keys::multiparts_of(bucket.made_at)) {
                 let Multipart { name, id } = decode(value)?;
-                versions.push(Version {
+                versions.push(ScannedItem {
                     name,
                     item: Item::Upload(id),
                     record: None,
                 });
             } else if let Some((_, object, number)) = keys::parse_trash(key) {
                 if key.starts_with(&keys::trash_of(name)) {
-                    versions.push(Version {
+                    versions.push(ScannedItem {
                         name: object,
                         item: Item::Numbered(number),
                         record: Some(decode::<TrashRecord>(value)?.object),
@@ -184,7 +184,7 @@ impl State {
                     ..
                 } = decode(value)?
                 {
-                    versions.push(Version {
+                    versions.push(ScannedItem {
                         name: object,
                         item: Item::Numbered(number),
                         record: None,
@@ -209,7 +209,7 @@ impl State {
     fn due_move(
         &self,
         bucket: &Bucket,
-        version: Version,
+        version: ScannedItem,
         to: &Destination,
         later: &[PoolId],
     ) -> Result<Option<(FileId, DueMove)>, QueryError> {
@@ -231,7 +231,7 @@ impl State {
         let before = placed.insert(bucket.made_at, pool);
         let added = Vec::from_iter(Some(pool).filter(|pool| !record.pools.contains(pool)));
         record.pools.extend(&added);
-        let left = match (record.references, record.pin) {
+        let released = match (record.references, record.pin) {
             // A single reference needs no index of references, so this case also works in a dry run
             // before that index is built.
             (1, wmall_proto::file::Pin::None) => record
@@ -247,12 +247,12 @@ impl State {
         };
 
         let is_settled =
-            added.is_empty() && left.is_empty() && before.unwrap_or(bucket.pool) == pool;
+            added.is_empty() && released.is_empty() && before.unwrap_or(bucket.pool) == pool;
         let plan = MovePlan {
             objects: 1,
             bytes: record.size,
             needed_bytes: space_in(&topology, &added, record.size),
-            released_bytes: space_in(&topology, &left, record.size),
+            released_bytes: space_in(&topology, &released, record.size),
         };
         Ok((!is_settled).then(|| {
             (
@@ -276,7 +276,7 @@ impl State {
         let bucket = self.bucket(&request.bucket)?;
         check_destination(&self.topology(), &bucket, &request.to)?;
 
-        let (versions, next) = self.items(&bucket, &request.objects.prefix, cursor)?;
+        let (versions, next) = self.scan_items(&bucket, &request.objects.prefix, cursor)?;
         let is_whole = request.objects == Selection::default();
         let mut page = DuePage {
             bucket: bucket.made_at,
@@ -328,7 +328,7 @@ impl State {
         let bucket = self.bucket(name)?;
         let txn = Txn::new(&*self.store);
         let now_ms = self.clock().now_ms;
-        let (versions, next) = self.items(&bucket, &rule.objects.prefix, cursor)?;
+        let (versions, next) = self.scan_items(&bucket, &rule.objects.prefix, cursor)?;
 
         let mut plan = RulePlan::default();
         for version in versions {
@@ -409,7 +409,7 @@ impl State {
         let pool_of =
             |rule: &LifecycleRule| Some(topology.pool_named(&rule.destination()?.pool)?.id);
 
-        let (versions, next) = self.items(&bucket, shared_prefix(&rules), cursor)?;
+        let (versions, next) = self.scan_items(&bucket, shared_prefix(&rules), cursor)?;
         let mut page = DuePage {
             bucket: bucket.made_at,
             next,

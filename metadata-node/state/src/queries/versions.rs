@@ -16,23 +16,23 @@ use wmall_proto::{FileId, ObjectName, PoolName, RpcError, Topology};
 
 use super::{MAX_LISTING, QueryError, object_entry};
 use crate::file_pools::{placement, pool_to_read};
-use crate::history::{HistoryEntry, Located, StoredVersion};
+use crate::history::{HistoryEntry, StoredVersion, VersionOrMarker};
 use crate::txn::{Txn, decode};
 use crate::{State, keys};
 
 /// A position in a listing: a name, and the number of its last listed version.
-struct After {
+struct ListingPosition {
     name: Vec<u8>,
     /// `u64::MAX` for the current object, and 0 for the position after all versions of the name.
     number: u64,
 }
 
-enum Scanned {
+enum ScannedVersion {
     Current(ObjectRecord),
     Earlier(HistoryEntry),
 }
 
-impl Scanned {
+impl ScannedVersion {
     fn number(&self) -> u64 {
         if let Self::Earlier(entry) = self {
             entry.number
@@ -61,18 +61,18 @@ fn moved_to(
         .map(|table| table.pool.name.clone()))
 }
 
-fn common<'a>(listing: &VersionListing, name: &'a ObjectName) -> Option<&'a str> {
+fn common_prefix_of<'a>(listing: &VersionListing, name: &'a ObjectName) -> Option<&'a str> {
     common_prefix(name.as_str(), &listing.prefix, &listing.delimiter)
         .filter(|_| !listing.delimiter.is_empty())
 }
 
 /// Returns the position after a version, or after its common prefix.
-fn position(listing: &VersionListing, name: &ObjectName, number: u64) -> After {
+fn position_after(listing: &VersionListing, name: &ObjectName, number: u64) -> ListingPosition {
     // UTF-8 never contains 0xff, so this position sorts after every name with the prefix.
-    let name = common(listing, name).map_or(name.as_str().into(), |prefix| {
+    let name = common_prefix_of(listing, name).map_or(name.as_str().into(), |prefix| {
         [prefix.as_bytes(), &[0xff]].concat()
     });
-    After { name, number }
+    ListingPosition { name, number }
 }
 
 impl State {
@@ -89,8 +89,8 @@ impl State {
             .locate(wanted)?
             .ok_or_else(|| RpcError::not_found(format!("object {wanted}")))?
         {
-            Located::Marker(entry) => return Ok(FoundVersion::Marker(entry.id)),
-            Located::Version(version) => version,
+            VersionOrMarker::Marker(entry) => return Ok(FoundVersion::Marker(entry.id)),
+            VersionOrMarker::Version(version) => version,
         };
 
         let expiry = txn.expiry(&bucket, &wanted.name, &version)?;
@@ -134,9 +134,9 @@ impl State {
     fn scan_versions(
         &self,
         listing: &VersionListing,
-        after: Option<&After>,
+        after: Option<&ListingPosition>,
         count: usize,
-    ) -> Result<Vec<(ObjectName, Scanned)>, StoreError> {
+    ) -> Result<Vec<(ObjectName, ScannedVersion)>, StoreError> {
         let base = keys::objects(&listing.bucket);
         let cursor = after.map(|after| [&base[..], &after.name].concat());
         let mut found = Vec::new();
@@ -146,7 +146,7 @@ impl State {
             count,
         )? {
             let object = object_entry(&base, &pair)?;
-            found.push((object.name, Scanned::Current(object.record)));
+            found.push((object.name, ScannedVersion::Current(object.record)));
         }
 
         if listing.with_history {
@@ -161,7 +161,7 @@ impl State {
             )? {
                 let (_, name, _) = keys::parse_trash(&key)
                     .ok_or_else(|| StoreError("the key of a version is corrupt".into()))?;
-                found.push((name, Scanned::Earlier(decode(&value)?)));
+                found.push((name, ScannedVersion::Earlier(decode(&value)?)));
             }
 
             found.sort_by_cached_key(|(name, version)| (name.clone(), Reverse(version.number())));
@@ -190,16 +190,16 @@ impl State {
                     .get(&keys::null_entry(&bucket.name, name))?
                     .unwrap_or(u64::MAX),
             };
-            after = Some(position(listing, name, number));
+            after = Some(position_after(listing, name, number));
             entries.extend(
-                promoted(&txn, listing, name, number)?
+                promoted_object(&txn, listing, name, number)?
                     .map(|record| {
-                        entry(
+                        listing_entry(
                             &txn,
                             topology,
                             &bucket,
                             name.clone(),
-                            Scanned::Current(record),
+                            ScannedVersion::Current(record),
                         )
                     })
                     .transpose()?,
@@ -220,8 +220,10 @@ impl State {
 
             step *= 2;
             for (name, version) in found {
-                after = Some(position(listing, &name, version.number()));
-                if let Some(name) = common(listing, &name).and_then(|prefix| prefix.parse().ok()) {
+                after = Some(position_after(listing, &name, version.number()));
+                if let Some(name) =
+                    common_prefix_of(listing, &name).and_then(|prefix| prefix.parse().ok())
+                {
                     entries.push(VersionEntry {
                         name,
                         version: VersionId::Null,
@@ -231,7 +233,7 @@ impl State {
                     step = 2;
                     break;
                 }
-                entries.push(entry(&txn, topology, &bucket, name, version)?);
+                entries.push(listing_entry(&txn, topology, &bucket, name, version)?);
             }
         }
 
@@ -244,13 +246,14 @@ impl State {
 /// Returns a name's current object if it is older than the last listed version, and so has yet to
 /// be listed. That happens when a caller deletes each listed page, which makes an older version
 /// current.
-fn promoted(
+fn promoted_object(
     txn: &Txn<'_>,
     listing: &VersionListing,
     name: &ObjectName,
     number: u64,
 ) -> Result<Option<ObjectRecord>, StoreError> {
-    let is_listed = name.as_str().starts_with(&listing.prefix) && common(listing, name).is_none();
+    let is_listed =
+        name.as_str().starts_with(&listing.prefix) && common_prefix_of(listing, name).is_none();
     if listing.after_version.is_none() || !is_listed {
         return Ok(None);
     }
@@ -267,18 +270,18 @@ fn promoted(
     }
 }
 
-fn entry(
+fn listing_entry(
     txn: &Txn<'_>,
     topology: &Topology,
     bucket: &Bucket,
     name: ObjectName,
-    scanned: Scanned,
+    scanned: ScannedVersion,
 ) -> Result<VersionEntry, StoreError> {
     let located = match scanned {
-        Scanned::Earlier(entry) => txn.locate_entry(&bucket.name, &name, entry)?,
-        Scanned::Current(record) => {
+        ScannedVersion::Earlier(entry) => txn.locate_entry(&bucket.name, &name, entry)?,
+        ScannedVersion::Current(record) => {
             let key = keys::object(&bucket.name, &name);
-            Located::Version(StoredVersion {
+            VersionOrMarker::Version(StoredVersion {
                 labels: txn.labels(&key)?,
                 key,
                 record,
@@ -288,10 +291,9 @@ fn entry(
     };
 
     Ok(match located {
-        Located::Marker(marker) => {
+        VersionOrMarker::Marker(marker) => {
             let latest = txn.locate(&VersionRef::latest(&bucket.name, &name))?;
-            let is_latest =
-                matches!(latest, Some(Located::Marker(latest)) if latest.number == marker.number);
+            let is_latest = matches!(latest, Some(VersionOrMarker::Marker(latest)) if latest.number == marker.number);
             VersionEntry {
                 name,
                 version: marker.id,
@@ -301,7 +303,7 @@ fn entry(
                 },
             }
         }
-        Located::Version(StoredVersion {
+        VersionOrMarker::Version(StoredVersion {
             key,
             record,
             labels,

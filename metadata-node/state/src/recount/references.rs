@@ -9,7 +9,7 @@ use wmall_proto::{ChunkId, FileId, PoolId};
 
 use super::tally::Tally;
 
-const PAGE: u64 = 64;
+const LISTS_PER_PAGE: u64 = 64;
 
 #[derive(Default)]
 pub(super) struct References {
@@ -25,7 +25,7 @@ pub(super) struct References {
     pool_sets: Vec<Vec<PoolId>>,
     /// For each list, the index of its owner's set in `pool_sets` plus one, or 0 if the owner has
     /// not been seen. Stored in pages of consecutive list numbers.
-    pools_of_lists: BTreeMap<u64, Box<[u16; PAGE as usize]>>,
+    pools_of_lists: BTreeMap<u64, Box<[u16; LISTS_PER_PAGE as usize]>>,
     /// Lists that came before their owners.
     unowned: BTreeMap<u64, Vec<ChunkId>>,
 }
@@ -42,9 +42,9 @@ impl References {
 
         let page = self
             .pools_of_lists
-            .entry(list / PAGE)
-            .or_insert_with(|| Box::new([0; PAGE as usize]));
-        page[(list % PAGE) as usize] = (set + 1) as u16;
+            .entry(list / LISTS_PER_PAGE)
+            .or_insert_with(|| Box::new([0; LISTS_PER_PAGE as usize]));
+        page[(list % LISTS_PER_PAGE) as usize] = (set + 1) as u16;
 
         if let Some(ids) = self.unowned.remove(&list) {
             self.count_chunks(set, &ids);
@@ -55,8 +55,8 @@ impl References {
         self.lists.count((list, ids.len() as u64));
         match self
             .pools_of_lists
-            .get(&(list / PAGE))
-            .and_then(|page| page[(list % PAGE) as usize].checked_sub(1))
+            .get(&(list / LISTS_PER_PAGE))
+            .and_then(|page| page[(list % LISTS_PER_PAGE) as usize].checked_sub(1))
         {
             Some(set) => self.count_chunks(set.into(), &ids),
             None => drop(self.unowned.insert(list, ids)),

@@ -6,7 +6,7 @@ use bincode::Encode;
 
 /// Maximum number of keys that are counted individually. Beyond this, a mismatch is detected, but
 /// its key is unknown.
-const MAX_NAMED: usize = 100_000;
+const MAX_TRACKED_KEYS: usize = 100_000;
 
 pub(super) struct Tally<K> {
     /// The expected and the actual count for each key. `None` once there are too many keys.
@@ -41,7 +41,7 @@ impl<K: Ord + Encode> Tally<K> {
             .fingerprint
             .wrapping_add(weight.wrapping_mul(difference));
 
-        self.named.take_if(|named| named.len() >= MAX_NAMED);
+        self.named.take_if(|named| named.len() >= MAX_TRACKED_KEYS);
         if let Some(named) = &mut self.named {
             let sums = named.entry(key).or_default();
             *sums = [sums[0].saturating_add(expected), sums[1] + counted];
@@ -76,8 +76,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reference_to_the_wrong_key_is_found_at_any_size() {
-        for keys in [10, MAX_NAMED + 10] {
+    fn misplaced_reference_is_found_at_any_size() {
+        for keys in [10, MAX_TRACKED_KEYS + 10] {
             let mut tally = Tally::default();
             (0..keys).for_each(|key| tally.expect(key, 1));
             (0..keys).for_each(|key| tally.count(key));

@@ -10,7 +10,7 @@ use wmall_proto::identity::Actor;
 use super::*;
 
 /// Builds an operator action that adds one audit record each time it takes effect.
-fn act(request: RequestId) -> Envelope {
+fn operator_action(request: RequestId) -> Envelope {
     let by = Some(Actor {
         role: Role::Admin,
         name: NodeName::new("ops").unwrap(),
@@ -83,7 +83,7 @@ proptest! {
             };
 
             let acts = m.state.counters().1.acts;
-            let answers = m.apply(requests.iter().copied().map(act).collect());
+            let answers = m.apply(requests.iter().copied().map(operator_action).collect());
             let mut effects = 0;
             for (request, answer) in requests.iter().zip(answers) {
                 match answer {
@@ -103,7 +103,7 @@ proptest! {
 }
 
 #[test]
-fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
+fn cached_responses_and_their_pages_expire() {
     let mut m = Machine::new();
     m.ahead_ms = 1_000_000;
     let pages = |m: &Machine| {
@@ -115,25 +115,25 @@ fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
 
     let first = RequestId::new(now_ms(&m), [1; 10]);
     let second = RequestId::new(now_ms(&m) + 50, [2; 10]);
-    m.apply(vec![act(first), act(second)]);
+    m.apply(vec![operator_action(first), operator_action(second)]);
     let acts = m.state.counters().1.acts;
 
     m.ahead_ms += ANSWERS_KEPT_MS - 10;
     assert_eq!(
-        m.apply(vec![act(first)]),
+        m.apply(vec![operator_action(first)]),
         [Ok(Response::Done)],
         "the last moment of its answer"
     );
     assert_eq!(m.state.counters().1.acts, acts);
 
     m.ahead_ms += 20;
-    let late = m.apply(vec![act(first)]).remove(0).unwrap_err();
+    let late = m.apply(vec![operator_action(first)]).remove(0).unwrap_err();
     assert!(
         late.code == ErrorCode::RequestExpired && !late.hint.is_empty(),
         "{late:?}"
     );
     assert_eq!(
-        m.apply(vec![act(second)]),
+        m.apply(vec![operator_action(second)]),
         [Ok(Response::Done)],
         "the other one of its entry"
     );
@@ -148,7 +148,7 @@ fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
 /// One writer fills the cache with future-dated requests. Other callers get `Busy`, but their first attempts
 /// are never rejected as expired.
 #[test]
-fn full_response_cache_does_not_expire_requests_of_other_callers() {
+fn full_cache_does_not_expire_other_requests() {
     let mut m = Machine::new();
     m.ahead_ms = 1_000_000;
     m.state.write().answers.set_bounds(1100, MIN_CACHE_AGE_MS);
@@ -167,10 +167,10 @@ fn full_response_cache_does_not_expire_requests_of_other_callers() {
         told.push(code(m.apply(vec![note(request)]).remove(0)));
     }
 
-    let taken = told.iter().take_while(|told| **told == Ok(())).count();
-    assert!((5..20).contains(&taken), "{told:?}");
+    let accepted = told.iter().take_while(|told| **told == Ok(())).count();
+    assert!((5..20).contains(&accepted), "{told:?}");
     assert!(
-        told[taken..]
+        told[accepted..]
             .iter()
             .all(|told| *told == Err(ErrorCode::Busy)),
         "{told:?}"
@@ -185,7 +185,7 @@ fn full_response_cache_does_not_expire_requests_of_other_callers() {
 
     let operator = RequestId::new(now_ms(&m), [98; 10]);
     assert_eq!(
-        m.apply(vec![act(operator)]),
+        m.apply(vec![operator_action(operator)]),
         [Ok(Response::Done)],
         "operators have a reserve"
     );
@@ -205,20 +205,20 @@ fn full_response_cache_does_not_expire_requests_of_other_callers() {
 }
 
 #[test]
-fn a_request_of_the_future_has_to_wait() {
+fn future_dated_request_has_to_wait() {
     let mut m = Machine::new();
     m.ahead_ms = 1_000_000;
     m.run(Command::Tick).unwrap();
 
     let request = RequestId::new(now_ms(&m) + REQUEST_SKEW_MS + 100, [1; 10]);
     assert_eq!(
-        code(m.apply(vec![act(request)]).remove(0)),
+        code(m.apply(vec![operator_action(request)]).remove(0)),
         Err(ErrorCode::Busy)
     );
 
     m.ahead_ms += 200;
     assert_eq!(
-        m.apply(vec![act(request)]),
+        m.apply(vec![operator_action(request)]),
         [Ok(Response::Done)],
         "the refusal was not kept"
     );
@@ -227,9 +227,9 @@ fn a_request_of_the_future_has_to_wait() {
 /// Members that run different releases may word their errors differently, but must still evict and
 /// reject the same requests.
 #[test]
-fn cache_decisions_do_not_depend_on_the_wording_of_errors() {
+fn cache_decisions_ignore_error_wording() {
     let decisions = |words: usize, level| {
-        let mut cache = crate::answers::Answers::default();
+        let mut cache = crate::answers::ResponseCache::default();
         cache.set_bounds(5000, 0);
         let error = RpcError::new(ErrorCode::NotFound, "word ".repeat(words));
         let encoded = wmall_proto::codec::encode(&Err::<Response, _>(error));

@@ -97,7 +97,7 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
     entries
 }
 
-fn begun() -> State {
+fn initial_state() -> State {
     let m = Machine::new();
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
     state.load(m.pairs().into_iter().map(Ok)).unwrap();
@@ -124,12 +124,12 @@ fn apply(state: &State, entries: &[(LogId, bytes::Bytes)]) {
 #[test]
 fn replay_from_any_entry_reaches_the_same_state() {
     let entries = history();
-    let whole = begun();
+    let whole = initial_state();
     apply(&whole, &entries);
     let expected = pairs(&whole);
 
     for cut in 0..=entries.len() {
-        let before = begun();
+        let before = initial_state();
         apply(&before, &entries[..cut]);
 
         // Simulate a restart: keep the database and lose the in-memory state.
@@ -139,7 +139,7 @@ fn replay_from_any_entry_reaches_the_same_state() {
         assert!(pairs(&after) == expected, "cut after {cut} entries");
 
         // Applying several entries in one batch gives the same result as applying them one by one.
-        let together = begun();
+        let together = initial_state();
         apply(&together, &entries[..cut]);
         let rest = entries[cut..]
             .iter()

@@ -68,7 +68,7 @@ fn queries_are_answered_during_a_load() {
     let pairs = m.pairs();
     m.commit(vec![chunk(2, &[0, 1, 2])], Ack::All).unwrap();
 
-    let asked = RefCell::new(0);
+    let queries = RefCell::new(0);
     let pairs = pairs.into_iter().map(|pair| {
         // Query from inside the load. The old state is visible until the load completes.
         assert!(
@@ -77,12 +77,12 @@ fn queries_are_answered_during_a_load() {
                 .is_ok()
         );
         assert_eq!(m.state.read().index(), m.index);
-        *asked.borrow_mut() += 1;
+        *queries.borrow_mut() += 1;
         Ok(pair)
     });
     m.state.load(pairs).unwrap();
 
-    assert!(asked.into_inner() > 10);
+    assert!(queries.into_inner() > 10);
     assert!(
         m.state
             .query(&Query::Chunk(id(2)), &UnavailableDisks::new())
@@ -96,7 +96,7 @@ fn queries_are_answered_during_a_load() {
 }
 
 #[test]
-fn a_load_that_breaks_off_leaves_what_was_there() {
+fn interrupted_load_keeps_the_old_state() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let before = m.pairs();

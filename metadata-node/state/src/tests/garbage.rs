@@ -99,7 +99,7 @@ impl Machine {
 }
 
 #[test]
-fn a_recount_finds_what_was_miscounted() {
+fn recount_detects_a_missing_record() {
     let mut m = Machine::new();
     m.run(named(&[1, 2], "x", Condition::None)).unwrap();
     m.run(named(&[2, 3], "y", Condition::None)).unwrap();
@@ -125,7 +125,7 @@ fn a_recount_finds_what_was_miscounted() {
 }
 
 #[test]
-fn a_removed_object_can_be_had_back_within_the_grace_and_is_gone_after() {
+fn undelete_works_only_within_the_grace_period() {
     let mut m = Machine::new();
     m.run(named(&[1, 2], "x", Condition::None)).unwrap();
     m.run(named(&[2, 3], "y", Condition::None)).unwrap();
@@ -167,7 +167,7 @@ fn a_removed_object_can_be_had_back_within_the_grace_and_is_gone_after() {
 }
 
 #[test]
-fn what_a_name_pointed_to_before_is_kept_as_a_former_version() {
+fn overwrite_keeps_a_noncurrent_version() {
     let mut m = Machine::new();
     m.run(named(&[1], "x", Condition::None)).unwrap();
     m.run(named(&[2], "x", Condition::None)).unwrap();
@@ -176,7 +176,7 @@ fn what_a_name_pointed_to_before_is_kept_as_a_former_version() {
 
     // The newest version is restored first, and the older one remains.
     m.run(restore("x")).unwrap();
-    let now = |m: &Machine| match m.state.query(
+    let current_file = |m: &Machine| match m.state.query(
         &Query::Object {
             bucket: b(),
             name: "x".parse().unwrap(),
@@ -186,11 +186,11 @@ fn what_a_name_pointed_to_before_is_kept_as_a_former_version() {
         Ok(QueryReply::Object { record, .. }) => record.file,
         other => panic!("{other:?}"),
     };
-    assert_eq!(now(&m), file_of(&[2]));
+    assert_eq!(current_file(&m), file_of(&[2]));
 
     m.run(remove("x", true)).unwrap();
     m.run(restore("x")).unwrap();
-    assert_eq!(now(&m), file_of(&[1]));
+    assert_eq!(current_file(&m), file_of(&[1]));
     m.recount();
 
     let trash = Query::Trash {
@@ -207,7 +207,7 @@ fn what_a_name_pointed_to_before_is_kept_as_a_former_version() {
 }
 
 #[test]
-fn a_condemned_chunk_that_is_wanted_again_is_not_deleted() {
+fn recommitted_condemned_chunk_is_not_deleted() {
     let mut m = Machine::new();
     m.run(named(&[1], "x", Condition::None)).unwrap();
     m.run(remove("x", true)).unwrap();
@@ -247,7 +247,7 @@ fn a_condemned_chunk_that_is_wanted_again_is_not_deleted() {
 }
 
 #[test]
-fn a_claim_needs_pieces_that_can_be_read() {
+fn chunk_without_receipts_must_be_readable() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let other = || file(vec![chunk(1, &[]), chunk(2, &[0, 1, 2])], Ack::All);
@@ -279,7 +279,7 @@ fn a_claim_needs_pieces_that_can_be_read() {
 }
 
 #[test]
-fn files_without_a_name_are_let_go_by_their_id() {
+fn unnamed_files_are_unpinned_by_id() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
@@ -306,7 +306,7 @@ fn files_without_a_name_are_let_go_by_their_id() {
 }
 
 #[test]
-fn conditions_retention_and_quotas_are_judged_when_applied() {
+fn apply_checks_conditions_retention_and_quotas() {
     let mut m = Machine::new();
     m.run(named(&[1], "x", Condition::Absent)).unwrap();
     let failed = Err(ErrorCode::PreconditionFailed);
@@ -398,7 +398,7 @@ fn conditions_retention_and_quotas_are_judged_when_applied() {
 }
 
 #[test]
-fn a_fenced_upload_never_commits_and_its_parts_go() {
+fn fenced_upload_cannot_commit_and_loses_its_parts() {
     let mut m = Machine::new();
     let numbers: Vec<u64> = (0..MAX_CHUNKS_PER_COMMIT as u64).collect();
     let upload = |ms| UploadId::new(ms, [1; 10]);
@@ -473,7 +473,7 @@ fn a_fenced_upload_never_commits_and_its_parts_go() {
 }
 
 #[test]
-fn after_a_restore_nothing_is_deleted_until_an_operator_says_so() {
+fn restore_suspends_deletion_until_allowed() {
     let mut m = Machine::new();
     m.run(named(&[1], "x", Condition::None)).unwrap();
     m.run(remove("x", true)).unwrap();
@@ -578,7 +578,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn what_falls_due_is_found_in_the_order_of_time() {
+fn due_items_are_listed_in_time_order() {
     let mut m = Machine::new();
     for (n, name) in [(1, "x"), (2, "y")] {
         m.run(named(&[n], name, Condition::None)).unwrap();
@@ -602,7 +602,7 @@ fn what_falls_due_is_found_in_the_order_of_time() {
     assert!(m.exists(1), "a chunk that nobody condemned");
 }
 
-fn trash(m: &Machine) -> Result<usize, ErrorCode> {
+fn trash_count(m: &Machine) -> Result<usize, ErrorCode> {
     let query = Query::Trash {
         bucket: b(),
         prefix: String::new(),
@@ -617,7 +617,7 @@ fn trash(m: &Machine) -> Result<usize, ErrorCode> {
     }
 }
 
-fn buckets(m: &Machine) -> usize {
+fn bucket_count(m: &Machine) -> usize {
     match m.state.query(
         &Query::Buckets {
             after: None,
@@ -634,7 +634,7 @@ fn buckets(m: &Machine) -> usize {
 }
 
 #[test]
-fn bucket_removal_purges_all_noncurrent_versions_or_changes_nothing() {
+fn bucket_removal_purges_all_versions_or_none() {
     let mut m = Machine::new();
     let drop = |purge| Command::RemoveBucket { name: b(), purge };
     m.run(named(&[1], "gone", Condition::None)).unwrap();
@@ -643,7 +643,11 @@ fn bucket_removal_purges_all_noncurrent_versions_or_changes_nothing() {
 
     let before = m.pairs();
     assert_eq!(code(m.run(drop(true))), Err(ErrorCode::NotEmpty));
-    assert_eq!(trash(&m), Ok(1), "what was removed can still be had back");
+    assert_eq!(
+        trash_count(&m),
+        Ok(1),
+        "what was removed can still be had back"
+    );
     let same = |pairs: BTreeMap<Vec<u8>, Vec<u8>>| -> Vec<_> {
         pairs
             .into_iter()
@@ -656,7 +660,10 @@ fn bucket_removal_purges_all_noncurrent_versions_or_changes_nothing() {
     assert_eq!(code(m.run(drop(false))), Err(ErrorCode::NotEmpty));
 
     m.run(drop(true)).unwrap();
-    assert_eq!((buckets(&m), trash(&m)), (0, Err(ErrorCode::NotFound)));
+    assert_eq!(
+        (bucket_count(&m), trash_count(&m)),
+        (0, Err(ErrorCode::NotFound))
+    );
     assert_eq!(m.state.counters().1.trash, 0);
     assert!(
         m.state
@@ -669,7 +676,7 @@ fn bucket_removal_purges_all_noncurrent_versions_or_changes_nothing() {
 }
 
 #[test]
-fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() {
+fn removed_bucket_is_hidden_then_purged_in_steps() {
     let mut m = Machine::new();
     m.run(named(&[1], "x", Condition::None)).unwrap();
     for _ in 0..600 {
@@ -693,7 +700,10 @@ fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() 
     );
 
     // The bucket is no longer visible, but its name cannot be reused yet.
-    assert_eq!((buckets(&m), trash(&m)), (0, Err(ErrorCode::NotFound)));
+    assert_eq!(
+        (bucket_count(&m), trash_count(&m)),
+        (0, Err(ErrorCode::NotFound))
+    );
     assert_eq!(code(m.run(restore("x"))), Err(ErrorCode::NotFound));
     assert_eq!(
         code(m.run(named(&[3], "x", Condition::None))),
@@ -723,7 +733,7 @@ fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() 
     m.recount();
 
     m.run(again).unwrap();
-    assert_eq!(trash(&m), Ok(0));
+    assert_eq!(trash_count(&m), Ok(0));
     m.recount();
 }
 

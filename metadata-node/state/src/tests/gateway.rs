@@ -10,7 +10,7 @@ use wmall_proto::rpc::NameCommand;
 use super::garbage::{named, remove, restore};
 use super::*;
 
-fn tagged(etag: &str) -> Attributes {
+fn with_etag(etag: &str) -> Attributes {
     Attributes {
         etag: etag.into(),
         headers: vec![],
@@ -24,7 +24,7 @@ fn store(chunks: &[u64], name: &str, purpose: Purpose, etag: &str) -> Command {
     Command::Store {
         file,
         chunks,
-        annotation: (purpose, tagged(etag)),
+        annotation: (purpose, with_etag(etag)),
     }
 }
 
@@ -33,7 +33,7 @@ fn begin(name: &str, id: UploadId) -> Command {
         b(),
         name.parse().unwrap(),
         id,
-        tagged(""),
+        with_etag(""),
     ))
 }
 
@@ -149,7 +149,7 @@ fn parts_count_towards_the_quota_once() {
 }
 
 #[test]
-fn an_abandoned_upload_expires_after_its_last_part_in_bounded_steps() {
+fn abandoned_upload_expires_in_bounded_steps() {
     let mut m = Machine::new();
     let id = UploadId([7; 16]);
     m.run(begin("x", id)).unwrap();
@@ -177,11 +177,11 @@ fn an_abandoned_upload_expires_after_its_last_part_in_bounded_steps() {
 }
 
 #[test]
-fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
+fn random_commands_keep_counters_and_leak_nothing() {
     for seed in 0..40u64 {
         let mut m = Machine::new();
         let mut state = seed;
-        let mut below = |limit: u64| {
+        let mut random_below = |limit: u64| {
             state = state
                 .wrapping_mul(6_364_136_223_846_793_005)
                 .wrapping_add(1_442_695_040_888_963_407);
@@ -189,22 +189,22 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
         };
 
         for _ in 0..150 {
-            let which = below(4);
-            let chunks = [below(5), below(5)];
+            let which = random_below(4);
+            let chunks = [random_below(5), random_below(5)];
             let id = UploadId([which as u8; 16]);
             let name = ["x", "y"][which as usize % 2];
-            let command = match below(12) {
+            let command = match random_below(12) {
                 0 | 1 => begin(name, id),
                 2 | 3 => store(
-                    &chunks[..=below(2) as usize],
+                    &chunks[..=random_below(2) as usize],
                     name,
-                    Purpose::Part(id, 1 + below(3) as u32),
+                    Purpose::Part(id, 1 + random_below(3) as u32),
                     "",
                 ),
                 4 => store(&chunks, name, Purpose::Completion(id), "c"),
                 5 => store(&chunks, name, Purpose::Object, "o"),
                 6 => abort(name, id),
-                7 => remove(name, below(2) == 0),
+                7 => remove(name, random_below(2) == 0),
                 8 => restore(name),
                 9 => Command::RemoveBucket {
                     name: b(),
@@ -216,7 +216,7 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
                     rules: BucketRules::default(),
                 },
                 _ => {
-                    m.wait(below(MULTIPART_EXPIRY_MS));
+                    m.wait(random_below(MULTIPART_EXPIRY_MS));
                     m.collect();
                     continue;
                 }
@@ -242,7 +242,7 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_key_ends_with_its_time_its_removal_or_the_revocation_of_its_user() {
+fn access_key_ends_on_expiry_removal_or_revocation() {
     let mut m = Machine::new();
     let user = user().name;
     let create = |n: u8, expires_ms| {
@@ -290,7 +290,7 @@ fn a_key_ends_with_its_time_its_removal_or_the_revocation_of_its_user() {
 }
 
 #[test]
-fn a_revoked_gateway_is_forgotten_and_earlier_clients_can_still_decode_the_map() {
+fn gateway_revocation_keeps_the_map_compatible() {
     let mut m = Machine::new();
     let name: NodeName = "gateway-1".parse().unwrap();
     m.run(Command::SetGateway(name.clone(), true)).unwrap();

@@ -43,7 +43,7 @@ fn use_token(m: &mut Machine, id: u8, name: &str, key: u8) -> Result<(), ErrorCo
     .map(|_| ())
 }
 
-fn lines(m: &Machine) -> Vec<AuditRecord> {
+fn audit_records(m: &Machine) -> Vec<AuditRecord> {
     match m.state.query(
         &Query::Audit {
             first: 0,
@@ -57,7 +57,7 @@ fn lines(m: &Machine) -> Vec<AuditRecord> {
 }
 
 /// Returns the inconsistencies that a recount finds in `pairs`.
-fn troubles(pairs: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<String> {
+fn inconsistencies(pairs: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<String> {
     let mut auditor = Auditor::default();
     pairs
         .iter()
@@ -162,7 +162,7 @@ fn join_token_admits_only_one_principal() {
 }
 
 #[test]
-fn what_is_revoked_stays_so_and_a_metadata_node_for_good() {
+fn revocations_persist_sorted_by_principal() {
     let mut m = Machine::new();
     let version = m.state.topology().version;
     m.run(revoke("data-2", Some(Role::Data))).unwrap();
@@ -208,7 +208,7 @@ fn what_is_revoked_stays_so_and_a_metadata_node_for_good() {
 }
 
 #[test]
-fn a_new_user_has_the_scopes_of_the_token_and_an_old_one_keeps_theirs() {
+fn token_sets_scopes_and_renewal_keeps_them() {
     let mut m = Machine::new();
     let scopes = |m: &Machine| {
         let scopes = m.state.scopes(&NodeName::new("alice").unwrap()).unwrap();
@@ -276,8 +276,8 @@ fn every_action_is_audited_in_a_hash_chain() {
     use_token(&mut m, 1, "data-9", 1).unwrap();
     use_token(&mut m, 1, "data-9", 1).unwrap();
 
-    let lines = lines(&m);
-    let told: Vec<(u64, bool, Option<ErrorCode>)> = lines
+    let lines = audit_records(&m);
+    let summary: Vec<(u64, bool, Option<ErrorCode>)> = lines
         .iter()
         .map(|l| (l.number, l.by.is_some(), l.refused))
         .collect();
@@ -287,7 +287,7 @@ fn every_action_is_audited_in_a_hash_chain() {
         (3, true, None),
         (4, false, None),
     ];
-    assert_eq!(told, expected, "{lines:#?}");
+    assert_eq!(summary, expected, "{lines:#?}");
     assert!(
         lines[3].act.starts_with("join as data data-9"),
         "{}",
@@ -312,7 +312,7 @@ fn every_action_is_audited_in_a_hash_chain() {
     };
     assert_eq!(page, lines[1..3]);
     m.assert_same_after_reload();
-    assert_eq!(troubles(&m.pairs()), [""; 0]);
+    assert_eq!(inconsistencies(&m.pairs()), [""; 0]);
 
     // The recount detects a modified record, a removed record and a truncated log.
     let pairs = m.pairs();
@@ -336,12 +336,12 @@ fn every_action_is_audited_in_a_hash_chain() {
     cut.remove(&key(4));
 
     for damaged in [changed, without, cut] {
-        assert_ne!(troubles(&damaged), [""; 0]);
+        assert_ne!(inconsistencies(&damaged), [""; 0]);
     }
 }
 
 #[test]
-fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
+fn revocation_infers_an_unambiguous_role() {
     let mut m = Machine::new();
     let revoked = |m: &mut Machine, name: &str| match m.run(revoke(name, None)) {
         Ok(Response::Revoked(actor)) => Ok(actor.role),
@@ -434,11 +434,11 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
         command: revoke("alice", None),
     }]);
     assert_eq!(
-        lines(&m).last().unwrap().act,
+        audit_records(&m).last().unwrap().act,
         "node revoke client alice",
         "the line says what was found"
     );
 
-    assert_eq!(troubles(&m.pairs()), [""; 0]);
+    assert_eq!(inconsistencies(&m.pairs()), [""; 0]);
     m.assert_same_after_reload();
 }

@@ -7,7 +7,7 @@ use super::*;
 use crate::command::Operate;
 
 /// Builds the registration of a node whose release supports only the levels below `VIEWERS`.
-fn older(i: u8) -> Registration {
+fn old_release_registration(i: u8) -> Registration {
     let release = Release {
         version: "0.0.9".into(),
         oldest_level: 1,
@@ -25,10 +25,10 @@ fn raise(m: &mut Machine, level: u32) -> Result<(), RpcError> {
 }
 
 #[test]
-fn a_level_waits_for_the_last_old_node_and_then_keeps_it_out() {
+fn new_level_waits_for_old_nodes_then_rejects_them() {
     let mut m = Machine::new();
     raise(&mut m, VIEWERS - 1).unwrap();
-    m.register_as(older(2), &[]).unwrap();
+    m.register_as(old_release_registration(2), &[]).unwrap();
     assert_eq!(
         m.state.check_role(Role::Viewer).map_err(|e| e.code),
         Err(ErrorCode::Unsupported)
@@ -50,10 +50,13 @@ fn a_level_waits_for_the_last_old_node_and_then_keeps_it_out() {
     raise(&mut m, VIEWERS).unwrap();
     assert_eq!(m.state.check_role(Role::Viewer), Ok(()));
 
-    let refused = m.register_as(older(3), &[]).unwrap_err();
+    let refused = m.register_as(old_release_registration(3), &[]).unwrap_err();
     assert_eq!(refused.code, ErrorCode::OtherRelease);
-    let fits = format!("install release {}", Release::own().version);
-    assert!(refused.hint.contains(&fits), "data-2 runs it: {refused:?}");
+    let expected_hint = format!("install release {}", Release::own().version);
+    assert!(
+        refused.hint.contains(&expected_hint),
+        "data-2 runs it: {refused:?}"
+    );
 
     assert_eq!(
         raise(&mut m, VIEWERS - 1).unwrap_err().code,

@@ -97,7 +97,7 @@ impl Machine {
 
     /// Applies the expiries and moves that `scan` finds, as the leader does in one pass. Returns
     /// the number of moves.
-    fn carry_out(&mut self, scan: impl Fn(&Self, &Cursor) -> DuePage) -> usize {
+    fn run_upkeep_pass(&mut self, scan: impl Fn(&Self, &Cursor) -> DuePage) -> usize {
         self.run(Command::PrepareGrants(Secret([0; 20]))).unwrap();
 
         let mut next = Some(Cursor::default());
@@ -149,8 +149,8 @@ impl Machine {
         let scan =
             |m: &Self, cursor: &Cursor| m.state.due_by_request(&request, m.index, cursor).unwrap();
         if !is_interrupted {
-            self.carry_out(scan);
-            assert_eq!(self.carry_out(scan), 0);
+            self.run_upkeep_pass(scan);
+            assert_eq!(self.run_upkeep_pass(scan), 0);
         }
         self.run(Command::AdvanceMove(number, None)).unwrap();
     }
@@ -173,7 +173,7 @@ impl Machine {
         let kinds = [crate::RuleKind::Expire, crate::RuleKind::Move].into_iter();
         kinds
             .map(|kind| {
-                self.carry_out(|m, cursor| {
+                self.run_upkeep_pass(|m, cursor| {
                     m.state.due_by_rules(&b(), kind, m.index, cursor).unwrap()
                 })
             })
@@ -198,7 +198,7 @@ impl Machine {
 }
 
 #[test]
-fn a_shared_file_leaves_a_pool_with_its_last_bucket() {
+fn shared_file_leaves_a_pool_with_its_last_bucket() {
     let mut m = Machine::with_pools();
     ["b", "c"]
         .into_iter()
@@ -219,7 +219,7 @@ fn a_shared_file_leaves_a_pool_with_its_last_bucket() {
 }
 
 #[test]
-fn a_move_does_not_bring_back_a_deleted_file() {
+fn move_does_not_revive_a_deleted_file() {
     let mut m = Machine::with_pools();
     let (file, chunks) = commit_of(0, PoolId(2));
     let annotation = (
@@ -329,7 +329,7 @@ fn run_history(steps: &[(i32, usize, usize, u64)]) {
 }
 
 #[test]
-fn each_bucket_reads_shared_content_from_the_pool_that_it_chose() {
+fn buckets_read_a_shared_file_from_their_own_pools() {
     let mut m = Machine::with_pools();
     ["b", "c"]
         .into_iter()

@@ -169,19 +169,19 @@ impl Machine {
         let fresh = State::open(Box::new(MemoryStore::default())).unwrap();
         fresh.load(self.pairs().into_iter().map(Ok)).unwrap();
 
-        let now = self.state.read();
-        let then = fresh.read();
-        assert_eq!(now.join_tokens, then.join_tokens);
-        assert_eq!(now.topology, then.topology);
-        assert_eq!(now.counters, then.counters);
-        assert_eq!(now.waiting, then.waiting);
+        let live = self.state.read();
+        let reloaded = fresh.read();
+        assert_eq!(live.join_tokens, reloaded.join_tokens);
+        assert_eq!(live.topology, reloaded.topology);
+        assert_eq!(live.counters, reloaded.counters);
+        assert_eq!(live.waiting, reloaded.waiting);
     }
 
     fn commit(&mut self, chunks: Vec<PromisedChunk>, ack: Ack) -> Result<Response, RpcError> {
         self.run(file(chunks, ack))
     }
 
-    fn states(&self, chunk: ChunkId) -> Vec<PieceState> {
+    fn piece_states(&self, chunk: ChunkId) -> Vec<PieceState> {
         match self
             .state
             .query(&Query::Chunk(chunk), &UnavailableDisks::new())
@@ -222,7 +222,7 @@ impl Machine {
     fn most_urgent(
         &self,
         disk: DiskId,
-        but: &[(PoolId, PgId)],
+        excluded: &[(PoolId, PgId)],
     ) -> (Vec<ChunkId>, Vec<(PoolId, PgId)>, u64) {
         let mut all = Vec::new();
         let mut after = None;
@@ -234,7 +234,7 @@ impl Machine {
                 .map_or_else(Vec::new, |(groups, _): &(Vec<_>, u64)| groups.clone());
             let listing = Listing {
                 groups: &known,
-                exclude: but,
+                exclude: excluded,
                 after: after.as_ref(),
             };
             let listed = self
@@ -395,7 +395,7 @@ fn code(answer: Result<Response, RpcError>) -> Result<(), ErrorCode> {
 }
 
 #[test]
-fn receipts_are_judged_against_the_rows_of_the_moment() {
+fn receipts_must_match_the_current_replica_set() {
     let mut m = Machine::new();
     let few = Err(ErrorCode::TooFewReceipts);
     assert_eq!(code(m.commit(vec![chunk(1, &[0])], Ack::Quorum)), few);
@@ -432,15 +432,15 @@ fn receipts_are_judged_against_the_rows_of_the_moment() {
     assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum)), Ok(()));
     assert_eq!(code(m.commit(vec![chunk(2, &[0, 1, 2])], Ack::All)), Ok(()));
     assert_eq!(
-        m.states(id(1)),
+        m.piece_states(id(1)),
         [PieceState::Live, PieceState::Live, PieceState::Missing]
     );
-    assert_eq!(m.states(id(2)), [PieceState::Live; 3]);
+    assert_eq!(m.piece_states(id(2)), [PieceState::Live; 3]);
     assert_eq!((m.tickets(), m.missing(3).0), (1, vec![id(1)]));
 }
 
 #[test]
-fn receipts_close_missed_write_tickets_but_not_bad_piece_tickets() {
+fn receipts_close_only_missed_write_tickets() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum).unwrap();
 
@@ -482,18 +482,18 @@ fn receipts_close_missed_write_tickets_but_not_bad_piece_tickets() {
     m.close(2, &[id(1)], vec![], m.index);
     assert_eq!(m.tickets(), 0);
 
-    let void = Command::CloseTickets {
+    let wrong_incarnation = Command::CloseTickets {
         disk,
         incarnation: Incarnation([9; 16]),
         pieces: vec![fetched(0, id(1))],
         clean: vec![],
         as_of: 0,
     };
-    assert_eq!(code(m.run(void)), Err(ErrorCode::BadReceipt));
+    assert_eq!(code(m.run(wrong_incarnation)), Err(ErrorCode::BadReceipt));
 }
 
 #[test]
-fn a_wiped_disk_is_dirty_until_its_listing_is_worked_off() {
+fn wiped_disk_is_dirty_until_backfilled() {
     let mut m = Machine::new();
     let chunks: Vec<PromisedChunk> = (0..2500).map(|n| chunk(n, &[0, 1, 2])).collect();
     let Command::CommitFile { chunks, .. } = file(chunks, Ack::All) else {
@@ -504,18 +504,18 @@ fn a_wiped_disk_is_dirty_until_its_listing_is_worked_off() {
     m.commit(chunks[..2500].to_vec(), Ack::All).unwrap();
 
     m.register(3, 33).unwrap();
-    assert_eq!(m.states(id(7))[2], PieceState::Missing);
+    assert_eq!(m.piece_states(id(7))[2], PieceState::Missing);
     let (listed, groups, as_of) = m.missing(3);
     expected.sort();
     assert_eq!(listed, expected, "every chunk, once, over all pages");
 
     m.close(3, &listed, groups, as_of);
-    assert_eq!(m.states(id(7)), [PieceState::Live; 3]);
+    assert_eq!(m.piece_states(id(7)), [PieceState::Live; 3]);
     assert!(m.missing(3).0.is_empty());
 }
 
 #[test]
-fn too_many_tickets_become_a_dirty_mark_that_later_misses_renew() {
+fn ticket_overflow_sets_and_renews_a_dirty_mark() {
     let mut m = Machine::new();
     m.commit((0..1024).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum)
         .unwrap();
@@ -540,7 +540,7 @@ fn too_many_tickets_become_a_dirty_mark_that_later_misses_renew() {
 /// A disk with a large backlog starts with the groups that would lose data after one more failure,
 /// regardless of key order.
 #[test]
-fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
+fn groups_closest_to_data_loss_are_listed_first() {
     let mut m = Machine::new();
     let other = PoolId(2);
     let rows = [[1, 2, 4], [1, 2, 3]];
@@ -573,10 +573,10 @@ fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
     assert_eq!(m.most_urgent(DiskId(1), &all).1, []);
 
     // Groups with no reachable source must not delay the others.
-    let silent: UnavailableDisks = [DiskId(2), DiskId(3)].into();
+    let unavailable: UnavailableDisks = [DiskId(2), DiskId(3)].into();
     let listed = m
         .state
-        .list_missing(DiskId(1), Listing::default(), &silent)
+        .list_missing(DiskId(1), Listing::default(), &unavailable)
         .unwrap();
     let Response::Missing { groups, dirty, .. } = listed else {
         panic!("{listed:?}")
@@ -611,7 +611,7 @@ fn group_with_only_tickets_is_not_listed_as_dirty() {
 }
 
 #[test]
-fn a_request_id_gets_one_answer_and_one_effect() {
+fn retried_request_gets_the_first_response() {
     let mut m = Machine::new();
     let item = || Envelope {
         by: None,
@@ -641,7 +641,7 @@ fn a_request_id_gets_one_answer_and_one_effect() {
 }
 
 #[test]
-fn parts_belong_to_their_upload_and_pool_and_show_only_with_the_file() {
+fn staged_parts_are_invisible_until_the_commit() {
     let mut m = Machine::new();
     let all: Vec<PromisedChunk> = (0..MAX_CHUNKS_PER_COMMIT as u64 + 10)
         .map(|n| chunk(n, &[0, 1, 2]))
@@ -726,7 +726,7 @@ fn parts_belong_to_their_upload_and_pool_and_show_only_with_the_file() {
 }
 
 #[test]
-fn names_move_and_buckets_count() {
+fn overwrites_update_bucket_and_reference_counts() {
     let mut m = Machine::new();
     let name = |n: u64, object: &str| {
         let mut command = file(vec![chunk(n, &[0, 1, 2])], Ack::All);
@@ -777,7 +777,7 @@ fn b() -> BucketName {
 }
 
 #[test]
-fn a_dump_loads_into_the_same_state() {
+fn dump_loads_into_the_same_state() {
     let mut m = Machine::new();
     m.commit((0..50).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum)
         .unwrap();

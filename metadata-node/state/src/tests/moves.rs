@@ -54,7 +54,7 @@ fn released(m: &Machine, disk: u32) -> bool {
 }
 
 #[test]
-fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
+fn source_counts_until_the_move_completes() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
 
@@ -116,7 +116,7 @@ fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
 }
 
 #[test]
-fn moves_are_judged_against_the_row_of_the_moment() {
+fn moves_must_match_the_current_replica_set() {
     let mut m = Machine::new();
     let version = row(&m).version;
     let planned = |slot, to, row_version| SlotMove {
@@ -160,7 +160,7 @@ fn source_stops_counting_after_a_wipe_or_a_second_move() {
     move_to(&mut m, 4);
     m.register(1, 99).unwrap();
     assert!(!row(&m).sources[0][0].vouched);
-    assert_eq!(m.states(id(1))[0], PieceState::Missing);
+    assert_eq!(m.piece_states(id(1))[0], PieceState::Missing);
 
     let mut m = Machine::new();
     m.register(5, 5).unwrap();
@@ -186,7 +186,7 @@ fn source_stops_counting_after_a_wipe_or_a_second_move() {
 }
 
 #[test]
-fn bad_piece_on_a_source_counts_as_missing_but_is_not_backfilled() {
+fn bad_source_piece_is_missing_but_not_backfilled() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2]), chunk(2, &[0, 1, 2])], Ack::All)
         .unwrap();
@@ -216,7 +216,7 @@ fn bad_piece_on_a_source_counts_as_missing_but_is_not_backfilled() {
 }
 
 #[test]
-fn deletion_held_back_keeps_sources() {
+fn suspended_deletion_keeps_move_sources() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     move_to(&mut m, 4);
@@ -325,7 +325,7 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
 /// The leader may plan moves every second for hours. Those moves must not push everything else out
 /// of the event log, and the aggregated events must add up to the slots moved.
 #[test]
-fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
+fn move_events_aggregate_and_flush_when_idle() {
     use wmall_proto::event::EventKind;
     let mut m = Machine::new();
     let mut ends = [1, 4].iter().cycle();
@@ -339,7 +339,7 @@ fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
         close(&mut m, to, &left, true, as_of);
     }
 
-    let told = |m: &Machine| match m.state.query(
+    let logged_events = |m: &Machine| match m.state.query(
         &Query::Events {
             first: 1,
             limit: 100,
@@ -355,25 +355,28 @@ fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
         reason: "lost".into(),
         slots,
     };
-    assert_eq!(told(&m), [moves(1), moves(60), moves(60), moves(60)]);
+    assert_eq!(
+        logged_events(&m),
+        [moves(1), moves(60), moves(60), moves(60)]
+    );
 
-    let rest = Command::RecordConditions {
+    let idle = Command::RecordConditions {
         level: wmall_proto::capacity::CapacityLevel::Safe,
         ratio_ppm: 0,
         halted: None,
         moving: false,
     };
-    m.run(rest).unwrap();
+    m.run(idle).unwrap();
     let arrived = |disk| EventKind::MovesArrived {
         disk: DiskId(disk),
         slots: 100,
     };
-    assert_eq!(told(&m)[4..], [moves(19), arrived(1), arrived(4)]);
+    assert_eq!(logged_events(&m)[4..], [moves(19), arrived(1), arrived(4)]);
     m.assert_same_after_reload();
 }
 
 #[test]
-fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
+fn late_receipt_makes_a_released_disk_a_source() {
     let mut m = Machine::new();
     move_to(&mut m, 4);
     let (left, _, as_of) = m.missing(4);
@@ -399,7 +402,7 @@ fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
         [(DiskId(1), false)]
     );
     assert_eq!(
-        m.states(id(1))[0],
+        m.piece_states(id(1))[0],
         PieceState::Missing,
         "it counts where it should be"
     );
@@ -413,7 +416,7 @@ fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
 
 /// After a disk failure, its pieces count as if the disk were unresponsive until it has re-verified them.
 #[test]
-fn a_disk_that_failed_counts_again_once_it_has_been_looked_through() {
+fn failed_disk_counts_again_once_reverified() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
 

@@ -56,19 +56,19 @@ impl Machine {
 fn stale_or_duplicate_disk_does_not_count_until_reverified() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    let told = |starts| RegisteredDisk {
+    let registered = |starts| RegisteredDisk {
         id: DiskId(1),
         starts,
     };
 
     assert_eq!(
         m.register_with_starts(1, 10, 5),
-        told(5),
+        registered(5),
         "a start counts on"
     );
     assert_eq!(
         m.register_with_starts(1, 10, 5),
-        told(5),
+        registered(5),
         "the same process registers again"
     );
     assert!(m.is_disk_clean(1) && m.copies_seen() == 0);
@@ -76,7 +76,7 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
     // The disk is replaced by an older copy of itself.
     assert_eq!(
         m.register_with_starts(1, 11, 3),
-        told(6),
+        registered(6),
         "it goes on above all that any copy has had"
     );
     assert!(!m.is_disk_clean(1) && m.copies_seen() == 1);
@@ -87,9 +87,9 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
     assert!(m.is_disk_clean(1));
 
     // The older copy continues from the count it was given. Then the original disk registers again.
-    assert_eq!(m.register_with_starts(1, 12, 7), told(7));
+    assert_eq!(m.register_with_starts(1, 12, 7), registered(7));
     assert!(m.is_disk_clean(1) && m.copies_seen() == 1);
-    assert_eq!(m.register_with_starts(1, 13, 6), told(8));
+    assert_eq!(m.register_with_starts(1, 13, 6), registered(8));
     assert!(!m.is_disk_clean(1) && m.copies_seen() == 2);
 
     // A copy taken while the disk was in use has a plausible start count, but its journal ends too early.
@@ -122,7 +122,7 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
 }
 
 #[test]
-fn of_two_processes_that_register_at_once_the_later_one_asks_again() {
+fn loser_of_a_registration_race_must_retry() {
     let mut m = Machine::new();
     m.register_with_starts(1, 10, 5);
 
@@ -150,7 +150,7 @@ fn of_two_processes_that_register_at_once_the_later_one_asks_again() {
 }
 
 #[test]
-fn a_wiped_disk_counts_its_starts_anew() {
+fn wiping_a_disk_resets_its_start_count() {
     let mut m = Machine::new();
     m.register_with_starts(1, 10, 50);
     m.register(1, 77).unwrap();
@@ -164,7 +164,7 @@ fn a_wiped_disk_counts_its_starts_anew() {
 }
 
 #[test]
-fn the_clock_of_the_entries_only_rises_and_may_jump_once_in_each_life() {
+fn clock_is_monotonic_and_jumps_once_per_restore() {
     let mut m = Machine::new();
     let at = |m: &Machine| m.state.clock();
     assert!(at(&m).now_ms > 0 && !at(&m).may_jump);
@@ -204,7 +204,7 @@ fn the_clock_of_the_entries_only_rises_and_may_jump_once_in_each_life() {
 }
 
 /// Builds a registration of node `i` in `zone`, with the given disk names and weights.
-fn asking(i: u8, zone: &str, disks: &[(&str, u32)]) -> Registration {
+fn registration_in_zone(i: u8, zone: &str, disks: &[(&str, u32)]) -> Registration {
     let node = registration(i, i);
     let disk = |&(name, weight): &(&str, u32)| DiskRegistration {
         name: NodeName::new(name).unwrap(),
@@ -288,20 +288,20 @@ fn duplicate_process_is_reported_for_a_day() {
 }
 
 #[test]
-fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
+fn large_weight_or_zone_change_needs_approval() {
     use crate::command::Operate;
     let mut m = Machine::new();
 
     // Every other node has one disk of weight 1.
-    m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[])
+    m.register_as(registration_in_zone(5, "z1", &[("d", 1_000_000)]), &[])
         .unwrap();
     assert_eq!(m.weights("data-5"), [(1, Some(1_000_000))]);
 
     let node = NodeName::new("data-5").unwrap();
     // An operator can decline the request.
-    let no = DiskId(5);
+    let declined_disk = DiskId(5);
     m.operate(Operate::StageWeight {
-        disk: no,
+        disk: declined_disk,
         weight: 1,
     })
     .unwrap();
@@ -309,20 +309,21 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     m.operate(Operate::ApplyLayout { version }).unwrap();
     assert_eq!(m.weights("data-5"), [(1, None)]);
 
-    m.register_as(asking(5, "z1", &[("d", 999_999)]), &[])
+    m.register_as(registration_in_zone(5, "z1", &[("d", 999_999)]), &[])
         .unwrap();
     assert_eq!(
         m.weights("data-5"),
         [(1, Some(999_999))],
         "and is asked again for something else"
     );
-    m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[])
+    m.register_as(registration_in_zone(5, "z1", &[("d", 1_000_000)]), &[])
         .unwrap();
 
     // The limit holds across repeated registrations and any number of disks.
     let many: Vec<String> = (0..10).map(|i| format!("d{i}")).collect();
     let many: Vec<(&str, u32)> = many.iter().map(|name| (name.as_str(), 2)).collect();
-    m.register_as(asking(5, "z1", &many), &[]).unwrap();
+    m.register_as(registration_in_zone(5, "z1", &many), &[])
+        .unwrap();
     let taken: u32 = m.weights("data-5").iter().map(|(weight, _)| weight).sum();
     assert_eq!(
         taken,
@@ -332,7 +333,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     );
 
     // The node requests a different zone than it first registered with.
-    m.register_as(asking(5, "z0", &[("d", 1_000_000)]), &[])
+    m.register_as(registration_in_zone(5, "z0", &[("d", 1_000_000)]), &[])
         .unwrap();
     let zone = |m: &Machine| {
         let info = m.state.topology().nodes[&node].clone();
@@ -343,7 +344,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     };
     assert_eq!(zone(&m), ("z1".into(), Some("z0".into())));
 
-    let again = asking(5, "z0", &[("d", 1_000_000)]);
+    let again = registration_in_zone(5, "z0", &[("d", 1_000_000)]);
     assert!(
         m.state.registered(&again).is_some(),
         "to ask again changes nothing"
@@ -354,7 +355,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
         .unwrap();
     let draft = m.state.draft();
     assert_eq!(draft.zones, [(node.clone(), "z0".parse().unwrap())]);
-    m.register_as(asking(5, "z7", &[("d", 900_000)]), &[])
+    m.register_as(registration_in_zone(5, "z7", &[("d", 900_000)]), &[])
         .unwrap();
     assert_eq!(m.state.draft(), draft, "a node changes no draft");
 
@@ -366,7 +367,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     assert_eq!(zone(&m), ("z0".into(), Some("z7".into())));
 
     // The node reverts to its effective zone, so nothing is pending.
-    m.register_as(asking(5, "z0", &[("d", 800_000)]), &[])
+    m.register_as(registration_in_zone(5, "z0", &[("d", 800_000)]), &[])
         .unwrap();
     assert_eq!(
         (zone(&m), m.weights("data-5")[0]),
@@ -376,7 +377,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
 }
 
 #[test]
-fn a_node_that_joined_by_a_token_that_says_so_waits_with_all_its_disks() {
+fn wait_for_layout_token_keeps_weights_pending() {
     use crate::command::Operate;
     use wmall_proto::Role;
     use wmall_proto::identity::{TokenId, TokenRecord};
@@ -402,7 +403,8 @@ fn a_node_that_joined_by_a_token_that_says_so_waits_with_all_its_disks() {
     })
     .unwrap();
 
-    m.register_as(asking(5, "z1", &[("d", 1)]), &[]).unwrap();
+    m.register_as(registration_in_zone(5, "z1", &[("d", 1)]), &[])
+        .unwrap();
     assert_eq!(m.weights("data-5"), [(0, Some(1))]);
 
     m.operate(Operate::StageWaiting { node: name.clone() })
@@ -418,20 +420,22 @@ fn a_node_that_joined_by_a_token_that_says_so_waits_with_all_its_disks() {
 }
 
 #[test]
-fn a_zone_that_would_have_a_part_of_every_group_waits() {
+fn new_zone_affecting_every_group_needs_approval() {
     let mut m = Machine::new();
     // With two zones, three replicas are split two and one. A third zone would get one replica of every
     // group.
-    m.register_as(asking(5, "z9", &[("d", 1)]), &[]).unwrap();
+    m.register_as(registration_in_zone(5, "z9", &[("d", 1)]), &[])
+        .unwrap();
     assert_eq!(m.weights("data-5"), [(0, Some(1))]);
     assert_eq!(m.state.topology().zone_count(), 2);
 
-    m.register_as(asking(6, "z1", &[("d", 1)]), &[]).unwrap();
+    m.register_as(registration_in_zone(6, "z1", &[("d", 1)]), &[])
+        .unwrap();
     assert_eq!(m.weights("data-6"), [(1, None)]);
 }
 
 #[test]
-fn disks_are_bounded_before_anything_is_registered() {
+fn disk_limits_are_checked_before_registration() {
     use wmall_proto::topology::{MAX_DISKS, MAX_DISKS_PER_NODE};
     let mut m = Machine::new();
     let version = |m: &Machine| m.state.topology().version;
@@ -440,18 +444,21 @@ fn disks_are_bounded_before_anything_is_registered() {
             .map(|i| format!("d{i}"))
             .collect::<Vec<String>>()
     };
-    let come = |m: &mut Machine, i: u8, names: &[String]| {
+    let register = |m: &mut Machine, i: u8, names: &[String]| {
         let disks: Vec<(&str, u32)> = names.iter().map(|name| (name.as_str(), 1)).collect();
-        code(m.register_as(asking(i, "z1", &disks), &[]))
+        code(m.register_as(registration_in_zone(i, "z1", &disks), &[]))
     };
 
-    assert_eq!(come(&mut m, 5, &names(0, 60)), Ok(()));
+    assert_eq!(register(&mut m, 5, &names(0, 60)), Ok(()));
     let before = version(&m);
     // New disk names count toward the limit, so a node cannot fill the cluster map by renaming its disks.
-    assert_eq!(come(&mut m, 5, &names(100, 5)), Err(ErrorCode::OutOfBounds));
-    assert_eq!(come(&mut m, 5, &[]), Err(ErrorCode::OutOfBounds));
     assert_eq!(
-        come(&mut m, 5, &["a".to_string(), "a".to_string()]),
+        register(&mut m, 5, &names(100, 5)),
+        Err(ErrorCode::OutOfBounds)
+    );
+    assert_eq!(register(&mut m, 5, &[]), Err(ErrorCode::OutOfBounds));
+    assert_eq!(
+        register(&mut m, 5, &["a".to_string(), "a".to_string()]),
         Err(ErrorCode::OutOfBounds)
     );
     assert_eq!(version(&m), before, "nothing was registered");
@@ -463,18 +470,18 @@ fn disks_are_bounded_before_anything_is_registered() {
             break;
         }
         assert_eq!(
-            come(&mut m, node, &names(0, room.min(MAX_DISKS_PER_NODE))),
+            register(&mut m, node, &names(0, room.min(MAX_DISKS_PER_NODE))),
             Ok(())
         );
         node += 1;
     }
 
     assert_eq!(
-        come(&mut m, node, &names(0, 1)),
+        register(&mut m, node, &names(0, 1)),
         Err(ErrorCode::OutOfBounds)
     );
     assert_eq!(
-        come(&mut m, 5, &names(0, 60)),
+        register(&mut m, 5, &names(0, 60)),
         Ok(()),
         "who is there comes up again"
     );
@@ -486,7 +493,7 @@ fn disks_are_bounded_before_anything_is_registered() {
 }
 
 #[test]
-fn a_restore_adopts_only_revocations_that_two_data_nodes_report() {
+fn restore_adopts_revocations_reported_by_two_nodes() {
     let mut m = Machine::new();
     m.state.begin_again(Membership::default()).unwrap();
     let revocation = wmall_proto::identity::Revocation {

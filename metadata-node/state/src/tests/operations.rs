@@ -74,7 +74,7 @@ fn events(m: &Machine) -> Vec<EventKind> {
 }
 
 #[test]
-fn the_map_names_the_members_also_after_a_start() {
+fn map_lists_the_members_after_a_restart() {
     let mut m = Machine::new();
     let address: wmall_proto::Address = "meta-1.storage:7400".parse().unwrap();
     let incarnation = wmall_proto::Incarnation([1; 16]);
@@ -104,7 +104,7 @@ fn the_map_names_the_members_also_after_a_start() {
 }
 
 #[test]
-fn a_job_marks_its_disks_is_paused_resumed_and_ends_when_they_are_empty() {
+fn job_pauses_resumes_and_ends_once_disks_are_empty() {
     let mut m = Machine::new();
     assert_eq!(drain(&mut m, &[1], Some(4)), Ok(Response::Job(1)));
     assert!(disk(&m, 1).draining && disk(&m, 1).successor == Some(DiskId(4)));
@@ -183,7 +183,7 @@ fn a_job_marks_its_disks_is_paused_resumed_and_ends_when_they_are_empty() {
 }
 
 #[test]
-fn a_cancelled_job_and_an_undrain_let_disks_take_pieces_again() {
+fn cancel_and_undrain_stop_a_drain() {
     let mut m = Machine::new();
     drain(&mut m, &[1, 2], None).unwrap();
     let undrain = |m: &mut Machine, disks: &[u32]| {
@@ -224,7 +224,7 @@ fn a_cancelled_job_and_an_undrain_let_disks_take_pieces_again() {
 }
 
 #[test]
-fn a_layout_is_applied_as_it_was_looked_at_and_holds_until_the_configuration_changes() {
+fn layout_applies_as_reviewed_and_survives_restart() {
     let mut m = Machine::new();
     let stage = |m: &mut Machine, d, weight| {
         operate(
@@ -272,7 +272,7 @@ fn a_layout_is_applied_as_it_was_looked_at_and_holds_until_the_configuration_cha
 }
 
 #[test]
-fn a_disk_in_quarantine_promises_nothing_and_counts_again_once_looked_through() {
+fn quarantined_disk_is_untrusted_until_reverified() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let quarantine = |m: &mut Machine, life: u8| {
@@ -329,7 +329,7 @@ fn a_disk_in_quarantine_promises_nothing_and_counts_again_once_looked_through() 
 }
 
 #[test]
-fn a_disk_is_forgotten_only_when_nothing_depends_on_it() {
+fn only_an_unused_disk_can_be_forgotten() {
     let mut m = Machine::new();
     let forget = |m: &mut Machine, d| {
         operate(
@@ -364,7 +364,7 @@ fn a_disk_is_forgotten_only_when_nothing_depends_on_it() {
 }
 
 #[test]
-fn mutes_and_maintenance_are_kept_and_end() {
+fn mutes_and_maintenance_survive_a_restart() {
     let mut m = Machine::new();
     let mute = |m: &mut Machine, until_ms| {
         operate(
@@ -411,7 +411,7 @@ fn mutes_and_maintenance_are_kept_and_end() {
 }
 
 #[test]
-fn samples_are_kept_for_thirty_days_and_a_clock_that_went_back_adds_none() {
+fn usage_samples_are_bounded_and_in_time_order() {
     let mut m = Machine::new();
     let mut note = |at_ms| {
         m.run(Command::RecordUsage(UsageSample {
@@ -497,7 +497,7 @@ fn challenges_target_only_pieces_that_the_disk_should_have() {
 }
 
 #[test]
-fn a_range_is_the_same_or_is_listed_and_is_not_judged_while_it_changes() {
+fn range_is_compared_only_while_unchanged() {
     let mut m = Machine::new();
     let outcome = m.commit(
         vec![
@@ -561,7 +561,7 @@ fn a_range_is_the_same_or_is_listed_and_is_not_judged_while_it_changes() {
 }
 
 #[test]
-fn grades_by_place_say_what_would_be_in_danger_without_it() {
+fn grade_queries_predict_the_effect_of_a_loss() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2]), chunk(2, &[1, 2])], Ack::Quorum)
         .unwrap();

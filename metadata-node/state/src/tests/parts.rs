@@ -12,19 +12,19 @@ use wmall_proto::rpc::NameCommand;
 
 use super::*;
 
-const FULL: u64 = MAX_CHUNKS_PER_COMMIT as u64;
-const PART_BYTES: u64 = FULL * CHUNK as u64;
+const PART_CHUNKS: u64 = MAX_CHUNKS_PER_COMMIT as u64;
+const PART_BYTES: u64 = PART_CHUNKS * CHUNK as u64;
 
 /// A store wrapper that counts operations.
-struct Counting(MemoryStore, Arc<AtomicU64>);
+struct CountingStore(MemoryStore, Arc<AtomicU64>);
 
-impl Counting {
+impl CountingStore {
     fn count(&self, operations: usize) {
         self.1.fetch_add(operations as u64, Ordering::Relaxed);
     }
 }
 
-impl Store for Counting {
+impl Store for CountingStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.count(1);
         self.0.get(key)
@@ -59,10 +59,14 @@ impl Store for Counting {
 }
 
 /// Returns a machine and the counter of its database operations.
-fn counted() -> (Machine, Arc<AtomicU64>) {
+fn counting_machine() -> (Machine, Arc<AtomicU64>) {
     let m = Machine::new();
     let count = Arc::new(AtomicU64::new(0));
-    let state = State::open(Box::new(Counting(MemoryStore::default(), count.clone()))).unwrap();
+    let state = State::open(Box::new(CountingStore(
+        MemoryStore::default(),
+        count.clone(),
+    )))
+    .unwrap();
     state.load(m.pairs().into_iter().map(Ok)).unwrap();
     (Machine { state, ..m }, count)
 }
@@ -106,21 +110,21 @@ pub(crate) fn part(
 }
 
 fn parts(upload: UploadId, bucket: Option<&BucketName>, numbers: &[u64]) -> Vec<Command> {
-    let full = numbers.len().saturating_sub(1) / FULL as usize;
-    let parts = numbers.chunks(FULL as usize).take(full).enumerate();
+    let full = numbers.len().saturating_sub(1) / PART_CHUNKS as usize;
+    let parts = numbers.chunks(PART_CHUNKS as usize).take(full).enumerate();
     parts
         .map(|(n, numbers)| part(upload, n as u32, bucket.cloned(), numbers))
         .collect()
 }
 
 /// Builds the final `CommitFile` command of a multi-part file. Returns it with the file's ID.
-fn last(upload: UploadId, object: Option<&str>, numbers: &[u64]) -> (Command, FileId) {
+fn final_commit(upload: UploadId, object: Option<&str>, numbers: &[u64]) -> (Command, FileId) {
     let ids: Vec<ChunkId> = numbers.iter().map(|&n| id(n)).collect();
     let size = u64::from(CHUNK) * ids.len() as u64;
     let manifest = Manifest::new(size, CHUNK, ids).unwrap();
 
-    let full = numbers.len().saturating_sub(1) / FULL as usize;
-    let rest = &numbers[full * FULL as usize..];
+    let full = numbers.len().saturating_sub(1) / PART_CHUNKS as usize;
+    let rest = &numbers[full * PART_CHUNKS as usize..];
     let mut chunks: Vec<PromisedChunk> = rest.iter().map(|&n| chunk(n, &[0, 1, 2])).collect();
     chunks.extend(blocks(&manifest).pop());
 
@@ -166,15 +170,15 @@ fn references(m: &Machine, n: u64) -> u64 {
 }
 
 #[test]
-fn a_chunk_in_many_places_is_judged_counted_and_released_once() {
-    let (mut m, count) = counted();
-    let numbers = vec![7; 3 * FULL as usize + 100];
+fn repeated_chunk_needs_few_database_operations() {
+    let (mut m, count) = counting_machine();
+    let numbers = vec![7; 3 * PART_CHUNKS as usize + 100];
     for part in parts(upload(1), Some(&b()), &numbers) {
         let cost = cost(&mut m, &count, part);
         assert!(cost < 60, "{cost} operations for a part of one chunk");
     }
 
-    let (commit, _) = last(upload(1), Some("x"), &numbers);
+    let (commit, _) = final_commit(upload(1), Some("x"), &numbers);
     let committing = cost(&mut m, &count, commit);
     assert!(committing < 60, "{committing} operations for the file");
     assert_eq!(references(&m, 7), numbers.len() as u64);
@@ -192,14 +196,14 @@ fn a_chunk_in_many_places_is_judged_counted_and_released_once() {
 
 #[test]
 fn no_entry_of_a_long_file_touches_more_than_a_part() {
-    let (mut m, count) = counted();
-    let numbers: Vec<u64> = (0..2 * FULL + 100).collect();
+    let (mut m, count) = counting_machine();
+    let numbers: Vec<u64> = (0..2 * PART_CHUNKS + 100).collect();
     for part in parts(upload(1), Some(&b()), &numbers) {
         let cost = cost(&mut m, &count, part);
-        assert!(cost < 8 * FULL, "{cost} operations for a part");
+        assert!(cost < 8 * PART_CHUNKS, "{cost} operations for a part");
     }
 
-    let (commit, file) = last(upload(1), Some("x"), &numbers);
+    let (commit, file) = final_commit(upload(1), Some("x"), &numbers);
     let committing = cost(&mut m, &count, commit);
     assert!(
         committing < 1000,
@@ -210,11 +214,11 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
     for first in [
         0,
         5,
-        FULL - 1,
-        FULL,
-        2 * FULL,
-        2 * FULL + 99,
-        2 * FULL + 100,
+        PART_CHUNKS - 1,
+        PART_CHUNKS,
+        2 * PART_CHUNKS,
+        2 * PART_CHUNKS + 99,
+        2 * PART_CHUNKS + 100,
     ] {
         let Ok(QueryReply::File(page)) = m
             .state
@@ -222,7 +226,7 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
         else {
             panic!("no page from {first} on")
         };
-        let until = ((first / FULL + 1) * FULL).min(numbers.len() as u64);
+        let until = ((first / PART_CHUNKS + 1) * PART_CHUNKS).min(numbers.len() as u64);
         let expected: Vec<ChunkId> = (first..until).map(id).collect();
         assert_eq!(page.chunks, expected, "from {first} on");
     }
@@ -241,12 +245,15 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
 
     let mut steps = 0;
     loop {
-        let lists = m.state.waiting_lists(FULL).unwrap();
+        let lists = m.state.waiting_lists(PART_CHUNKS).unwrap();
         if lists.is_empty() {
             break;
         }
         let releasing = cost(&mut m, &count, Command::ReleaseLists(lists));
-        assert!(releasing < 6 * FULL, "{releasing} operations in one step");
+        assert!(
+            releasing < 6 * PART_CHUNKS,
+            "{releasing} operations in one step"
+        );
         m.recount();
         steps += 1;
     }
@@ -254,7 +261,7 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
 }
 
 #[test]
-fn parts_that_wait_count_for_the_quota() {
+fn staged_parts_count_towards_the_quota() {
     let mut m = Machine::new();
     let max_bytes = Some(Some(2 * PART_BYTES + u64::from(CHUNK)));
     let change = BucketChange {
@@ -263,14 +270,19 @@ fn parts_that_wait_count_for_the_quota() {
     };
     m.run(Command::ChangeBucket { name: b(), change }).unwrap();
 
-    let numbers: Vec<u64> = (0..2 * FULL + 1).collect();
+    let numbers: Vec<u64> = (0..2 * PART_CHUNKS + 1).collect();
     let sent = parts(upload(1), Some(&b()), &numbers);
     let over = Err(ErrorCode::QuotaExceeded);
     m.run(sent[0].clone()).unwrap();
     m.run(sent[1].clone()).unwrap();
     assert_eq!(bucket(&m).staged_bytes, 2 * PART_BYTES);
     assert_eq!(
-        code(m.run(part(upload(2), 0, Some(b()), &numbers[..FULL as usize]))),
+        code(m.run(part(
+            upload(2),
+            0,
+            Some(b()),
+            &numbers[..PART_CHUNKS as usize]
+        ))),
         over
     );
 
@@ -278,14 +290,14 @@ fn parts_that_wait_count_for_the_quota() {
     m.run(sent[1].clone()).unwrap();
     m.recount();
 
-    let (foreign, _) = last(upload(1), None, &numbers);
+    let (foreign, _) = final_commit(upload(1), None, &numbers);
     assert_eq!(
         code(m.run(foreign)),
         Err(ErrorCode::BadRequest),
         "announced for a bucket, and meant for none"
     );
 
-    let (commit, _) = last(upload(1), Some("x"), &numbers);
+    let (commit, _) = final_commit(upload(1), Some("x"), &numbers);
     m.run(commit).unwrap();
     assert_eq!(
         (bucket(&m).staged_bytes, bucket(&m).bytes),
@@ -294,8 +306,13 @@ fn parts_that_wait_count_for_the_quota() {
     m.recount();
 
     m.run(remove("x")).unwrap();
-    m.run(part(upload(2), 0, Some(b()), &numbers[..FULL as usize]))
-        .unwrap();
+    m.run(part(
+        upload(2),
+        0,
+        Some(b()),
+        &numbers[..PART_CHUNKS as usize],
+    ))
+    .unwrap();
     assert_eq!(bucket(&m).staged_bytes, PART_BYTES);
 
     m.run(Command::FenceUploads { before_ms: 10_001 }).unwrap();
@@ -309,7 +326,7 @@ fn parts_that_wait_count_for_the_quota() {
 
 #[test]
 fn staged_parts_are_not_charged_to_a_recreated_bucket() {
-    let numbers: Vec<u64> = (0..FULL).collect();
+    let numbers: Vec<u64> = (0..PART_CHUNKS).collect();
     let create = || {
         let name = b();
         let pool = "3x".parse().unwrap();
@@ -362,21 +379,22 @@ fn staged_parts_are_not_charged_to_a_recreated_bucket() {
 /// A large file is uploaded twice under different names. The second upload's parts are redundant and are
 /// released.
 #[test]
-fn parts_of_a_file_that_is_there_are_released() {
+fn parts_of_an_existing_file_are_released() {
     let mut m = Machine::new();
-    let numbers: Vec<u64> = (0..FULL + 10).collect();
+    let numbers: Vec<u64> = (0..PART_CHUNKS + 10).collect();
     for (n, name) in [(1, "x"), (2, "y")] {
         parts(upload(n), Some(&b()), &numbers)
             .into_iter()
             .for_each(|part| drop(m.run(part).unwrap()));
-        m.run(last(upload(n), Some(name), &numbers).0).unwrap();
+        m.run(final_commit(upload(n), Some(name), &numbers).0)
+            .unwrap();
         m.recount();
     }
     assert_eq!(references(&m, 1), 2);
 
     m.release_lists();
     m.recount();
-    assert_eq!((references(&m, 1), references(&m, FULL + 1)), (1, 1));
+    assert_eq!((references(&m, 1), references(&m, PART_CHUNKS + 1)), (1, 1));
 
     m.run(remove("x")).unwrap();
     assert_eq!(references(&m, 1), 1);
@@ -388,10 +406,10 @@ fn parts_of_a_file_that_is_there_are_released() {
 }
 
 #[test]
-fn a_part_is_of_one_chunk_size_and_has_its_block() {
+fn part_needs_equal_chunks_and_its_manifest_block() {
     let mut m = Machine::new();
-    let numbers: Vec<u64> = (0..FULL).collect();
-    let sent = |change: &dyn Fn(&mut Vec<PromisedChunk>)| {
+    let numbers: Vec<u64> = (0..PART_CHUNKS).collect();
+    let modified_part = |change: &dyn Fn(&mut Vec<PromisedChunk>)| {
         let mut command = part(upload(1), 0, None, &numbers);
         if let Command::CommitPart { chunks, .. } = &mut command {
             change(chunks);
@@ -400,17 +418,23 @@ fn a_part_is_of_one_chunk_size_and_has_its_block() {
     };
 
     let bad = Err(ErrorCode::BadRequest);
-    assert_eq!(code(m.run(sent(&|chunks| chunks[5].length -= 1))), bad);
     assert_eq!(
-        code(m.run(sent(&|chunks| chunks.swap(0, 1)))),
+        code(m.run(modified_part(&|chunks| chunks[5].length -= 1))),
+        bad
+    );
+    assert_eq!(
+        code(m.run(modified_part(&|chunks| chunks.swap(0, 1)))),
         bad,
         "the block of another order"
     );
-    assert_eq!(code(m.run(sent(&|chunks| drop(chunks.pop())))), bad);
+    assert_eq!(
+        code(m.run(modified_part(&|chunks| drop(chunks.pop())))),
+        bad
+    );
 
     let few = Err(ErrorCode::TooFewReceipts);
     assert_eq!(
-        code(m.run(sent(&|chunks| chunks[5].promises.truncate(1)))),
+        code(m.run(modified_part(&|chunks| chunks[5].promises.truncate(1)))),
         few
     );
     assert_eq!(
@@ -419,13 +443,13 @@ fn a_part_is_of_one_chunk_size_and_has_its_block() {
         "refusals change nothing"
     );
 
-    m.run(sent(&|_| ())).unwrap();
+    m.run(modified_part(&|_| ())).unwrap();
     m.recount();
 }
 
 /// If a chunk occurs several times in a commit, the occurrence with the best receipts counts, wherever it is.
 #[test]
-fn receipts_for_one_occurrence_cover_all_occurrences_of_a_chunk() {
+fn receipts_cover_all_occurrences_of_a_chunk() {
     let mut m = Machine::new();
     let all = |slots: [&[u8]; 3]| file(slots.map(|slots| chunk(1, slots)).to_vec(), Ack::All);
     assert_eq!(
@@ -464,7 +488,7 @@ fn references_go_past_four_billion() {
 fn part_staged_before_a_restore_must_be_resent() {
     const ROWS_FROM: u64 = 1 << 50;
     let mut m = Machine::new();
-    let numbers: Vec<u64> = (0..FULL + 1).collect();
+    let numbers: Vec<u64> = (0..PART_CHUNKS + 1).collect();
     let sent = parts(upload(1), None, &numbers);
     sent.iter()
         .for_each(|part| drop(m.run(part.clone()).unwrap()));
@@ -476,7 +500,7 @@ fn part_staged_before_a_restore_must_be_resent() {
     })
     .unwrap();
 
-    let anew = |mut command: Command| {
+    let with_new_receipts = |mut command: Command| {
         if let Command::CommitPart { chunks, .. } | Command::CommitFile { chunks, .. } =
             &mut command
         {
@@ -487,18 +511,21 @@ fn part_staged_before_a_restore_must_be_resent() {
         command
     };
 
-    let (commit, _) = last(upload(1), None, &numbers);
+    let (commit, _) = final_commit(upload(1), None, &numbers);
     let Command::CommitPart { chunks, .. } = &sent[0] else {
         panic!("a part")
     };
     let block = chunks.last().unwrap().id;
     assert_eq!(
-        m.run(anew(commit.clone())),
+        m.run(with_new_receipts(commit.clone())),
         Ok(Response::NeedChunks(vec![block]))
     );
 
-    m.run(anew(sent[0].clone())).unwrap();
-    assert!(matches!(m.run(anew(commit)), Ok(Response::Committed(_))));
+    m.run(with_new_receipts(sent[0].clone())).unwrap();
+    assert!(matches!(
+        m.run(with_new_receipts(commit)),
+        Ok(Response::Committed(_))
+    ));
     m.release_lists();
     m.recount();
 }

@@ -21,7 +21,7 @@ fn file(state: &State, id: FileId) -> Option<Vec<ChunkId>> {
 }
 
 #[test]
-fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
+fn rebuild_recovers_files_and_opens_repair_tickets() {
     let old = Machine::new();
     let map = old.state.topology();
 
@@ -62,9 +62,9 @@ fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
     assert_eq!(file(&m.state, one.id()), Some(vec![id(9)]));
 
     use PieceState::{Live, Missing};
-    assert_eq!(m.states(id(1)), [Live; 3]);
-    assert_eq!(m.states(id(2)), [Missing, Live, Missing]);
-    assert_eq!(m.states(id(3)), [Missing; 3]);
+    assert_eq!(m.piece_states(id(1)), [Live; 3]);
+    assert_eq!(m.piece_states(id(2)), [Missing, Live, Missing]);
+    assert_eq!(m.piece_states(id(3)), [Missing; 3]);
     assert_eq!(m.tickets(), 5);
 
     let mut auditor = Auditor::default();
@@ -85,7 +85,7 @@ fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
 }
 
 #[test]
-fn a_commit_must_bring_the_blocks_of_its_manifest() {
+fn commit_must_include_its_manifest_blocks() {
     let mut m = Machine::new();
     let Command::CommitFile { file, chunks } = super::file(vec![chunk(1, &[0, 1, 2])], Ack::All)
     else {
@@ -107,12 +107,12 @@ fn a_commit_must_bring_the_blocks_of_its_manifest() {
         Err(ErrorCode::BadRequest)
     );
 
-    let mut poor = chunks.clone();
-    poor[1].promises.truncate(1);
+    let mut few_receipts = chunks.clone();
+    few_receipts[1].promises.truncate(1);
     assert_eq!(
         code(m.run(Command::CommitFile {
             file: file.clone(),
-            chunks: poor
+            chunks: few_receipts
         })),
         Err(ErrorCode::TooFewReceipts)
     );
@@ -122,5 +122,5 @@ fn a_commit_must_bring_the_blocks_of_its_manifest() {
         chunks: chunks.clone(),
     })
     .unwrap();
-    assert_eq!(m.states(chunks[1].id), [PieceState::Live; 3]);
+    assert_eq!(m.piece_states(chunks[1].id), [PieceState::Live; 3]);
 }

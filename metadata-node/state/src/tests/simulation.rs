@@ -62,15 +62,15 @@ struct SimPiece {
 
 #[derive(Default)]
 struct SimDisk {
-    life: u8,
+    incarnation: u8,
     alive: bool,
     /// Whether the disk has failed permanently.
     dead: bool,
     /// Whether the disk is full and rejects writes.
     full: bool,
-    since_ms: Option<u64>,
+    down_since_ms: Option<u64>,
     pieces: BTreeMap<ChunkId, SimPiece>,
-    feed: u64,
+    feed_position: u64,
     feed_epoch: u64,
     fenced_before_ms: u64,
 }
@@ -78,9 +78,10 @@ struct SimDisk {
 impl SimDisk {
     /// Stores a piece and returns a receipt, as `data-node/src/disk/index.rs` does. A write under an older
     /// replica set version does not replace a piece of another slot.
-    fn take(
+    fn store_piece(
         &mut self,
-        (chunk, upload): (ChunkId, UploadId),
+        chunk: ChunkId,
+        upload: UploadId,
         slot: u8,
         disk: DiskId,
         row_version: u64,
@@ -109,7 +110,7 @@ impl SimDisk {
         Some(Promise {
             slot,
             disk,
-            incarnation: Incarnation([self.life; 16]),
+            incarnation: Incarnation([self.incarnation; 16]),
         })
     }
 }
@@ -122,9 +123,9 @@ struct Sim {
     disks: BTreeMap<DiskId, SimDisk>,
     committed: BTreeSet<ChunkId>,
     replays: replays::Replays,
-    next: u64,
+    next_chunk: u64,
     /// An earlier cluster map, for uploads that started under it.
-    old: Option<std::sync::Arc<Topology>>,
+    old_map: Option<std::sync::Arc<Topology>>,
     moves: u64,
     /// Moves planned by a previous leader that have not been applied yet.
     late: Vec<SlotMove>,
@@ -136,7 +137,7 @@ struct Sim {
     full: u64,
     halts: u64,
     /// Number of events that can destroy data: wipes, corrupted pieces and restores.
-    harm: u64,
+    destructive_events: u64,
     /// Chunks that lost pieces to a wipe, to corruption, or to a deletion that a restored snapshot does not
     /// know of.
     damaged: BTreeSet<ChunkId>,
@@ -144,7 +145,7 @@ struct Sim {
     rotted: BTreeSet<(DiskId, ChunkId)>,
     /// The cluster map of a simulated data node that applies deltas.
     follower: Topology,
-    followed: u64,
+    deltas_applied: u64,
     /// Whether the history excludes wipes, corruption and restores, so that no data may ever be lost.
     strict: bool,
 }
@@ -196,9 +197,9 @@ impl Sim {
             (
                 DiskId(i),
                 SimDisk {
-                    life: i as u8,
+                    incarnation: i as u8,
                     alive: true,
-                    feed: m.index,
+                    feed_position: m.index,
                     ..SimDisk::default()
                 },
             )
@@ -213,8 +214,8 @@ impl Sim {
             disks,
             committed: BTreeSet::new(),
             replays: replays::Replays::default(),
-            next: 0,
-            old: None,
+            next_chunk: 0,
+            old_map: None,
             moves: 0,
             late: Vec::new(),
             late_moves: 0,
@@ -224,16 +225,16 @@ impl Sim {
             deaths: 0,
             full: 0,
             halts: 0,
-            harm: 0,
+            destructive_events: 0,
             damaged: BTreeSet::new(),
             rotted: BTreeSet::new(),
             follower: Topology::empty(),
-            followed: 0,
+            deltas_applied: 0,
             strict,
         }
     }
 
-    fn silent(&self) -> UnavailableDisks {
+    fn unavailable_disks(&self) -> UnavailableDisks {
         let topology = self.m.state.topology();
         let counts =
             |id: &DiskId, d: &SimDisk| d.alive && topology.disks[id].quarantined_ms.is_none();
@@ -251,15 +252,15 @@ impl Sim {
 
     /// Uploads and commits a chunk, using the current or an earlier cluster map. Some disks miss the write.
     fn put(&mut self) {
-        let n = if self.next > 0 && self.rng.one_in(5) {
-            self.rng.roll(self.next)
+        let n = if self.next_chunk > 0 && self.rng.one_in(5) {
+            self.rng.roll(self.next_chunk)
         } else {
-            self.next
+            self.next_chunk
         };
-        self.next = self.next.max(n + 1);
+        self.next_chunk = self.next_chunk.max(n + 1);
         let chunk = id(n);
 
-        let topology = match &self.old {
+        let topology = match &self.old_map {
             Some(old) if self.rng.one_in(2) => old.clone(),
             _ => self.m.state.topology(),
         };
@@ -269,9 +270,9 @@ impl Sim {
         let mut promises = Vec::new();
         let row_version = row.version;
         for (slot, &disk) in row.slots.iter().enumerate() {
-            let there = self.disks.get_mut(&disk).unwrap();
+            let sim_disk = self.disks.get_mut(&disk).unwrap();
             if !self.rng.one_in(6) {
-                promises.extend(there.take((chunk, upload), slot as u8, disk, row.version));
+                promises.extend(sim_disk.store_piece(chunk, upload, slot as u8, disk, row.version));
             }
         }
 
@@ -307,8 +308,8 @@ impl Sim {
         let mut promises = Vec::new();
         let (_, row) = topology.row_of(SIM, &block).unwrap();
         for (slot, &disk) in row.slots.iter().enumerate() {
-            let there = self.disks.get_mut(&disk).unwrap();
-            promises.extend(there.take((block, upload), slot as u8, disk, row.version));
+            let sim_disk = self.disks.get_mut(&disk).unwrap();
+            promises.extend(sim_disk.store_piece(block, upload, slot as u8, disk, row.version));
         }
         let length = chunks[1].length;
         let row_version = row.version;
@@ -326,18 +327,21 @@ impl Sim {
     }
 
     /// Makes a disk process the commit feed up to the latest entry.
-    fn follow(&mut self, disk: DiskId) {
-        let there = self.disks.get_mut(&disk).unwrap();
-        let (epoch, page) = self.m.state.feed((there.feed_epoch, there.feed), &[disk]);
+    fn follow_feed(&mut self, disk: DiskId) {
+        let sim_disk = self.disks.get_mut(&disk).unwrap();
+        let (epoch, page) = self
+            .m
+            .state
+            .feed((sim_disk.feed_epoch, sim_disk.feed_position), &[disk]);
         let FeedPage::Items {
             position, items, ..
         } = page
         else {
-            self.walk(disk, epoch);
+            self.resync_disk(disk, epoch);
             return;
         };
 
-        there.feed = position;
+        sim_disk.feed_position = position;
         let mut removed = Vec::new();
         let mut absent = Vec::new();
         let mut fenced = false;
@@ -345,13 +349,13 @@ impl Sim {
         for item in items {
             match item {
                 FeedItem::Committed { chunk, counted } if chunk.pool == SIM => {
-                    match there.pieces.get_mut(&chunk.chunk) {
+                    match sim_disk.pieces.get_mut(&chunk.chunk) {
                         Some(piece) => piece.committed = true,
                         None if counted.contains(&disk) => absent.push((SIM, chunk.chunk)),
                         None => {}
                     }
                 }
-                FeedItem::Deleted(chunk) if chunk.pool == SIM => there.release(&chunk.chunk),
+                FeedItem::Deleted(chunk) if chunk.pool == SIM => sim_disk.release(&chunk.chunk),
                 FeedItem::Released {
                     pool: SIM,
                     pg,
@@ -359,20 +363,20 @@ impl Sim {
                     disk: released,
                 } if released == disk => {
                     let (low, high) = pg.range(pg_bits);
-                    let of_group = there
+                    let of_group = sim_disk
                         .pieces
                         .range(low..=high)
                         .map(|(c, _)| *c)
                         .collect::<Vec<_>>();
-                    of_group.iter().for_each(|chunk| there.release(chunk));
+                    of_group.iter().for_each(|chunk| sim_disk.release(chunk));
                     removed.extend(
                         of_group
                             .into_iter()
-                            .filter(|c| !there.pieces.contains_key(c)),
+                            .filter(|c| !sim_disk.pieces.contains_key(c)),
                     );
                 }
                 FeedItem::Fenced { before_ms } => {
-                    there.fenced_before_ms = before_ms;
+                    sim_disk.fenced_before_ms = before_ms;
                     fenced = true;
                 }
                 _ => {}
@@ -396,7 +400,7 @@ impl Sim {
             let left = self.existing(chunk);
             let needed = self.scheme.needed();
             assert!(
-                left >= needed || self.harm > 0,
+                left >= needed || self.destructive_events > 0,
                 "seed {}: {disk} dropped one of the last pieces of {chunk}",
                 self.seed
             );
@@ -418,8 +422,9 @@ impl Sim {
     fn reachable(&self, chunk: &ChunkId) -> usize {
         let topology = self.m.state.topology();
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
-        let is_there =
-            |(slot, disk): &(u8, DiskId)| !self.disks[disk].dead && self.has(*disk, chunk, *slot);
+        let is_there = |(slot, disk): &(u8, DiskId)| {
+            !self.disks[disk].dead && self.has_piece(*disk, chunk, *slot)
+        };
         let there = row.holders().filter(is_there);
         if self.scheme.is_striped() {
             there.map(|(slot, _)| slot).collect::<BTreeSet<_>>().len()
@@ -432,35 +437,36 @@ impl Sim {
         self.disks[&disk].pieces.contains_key(chunk)
     }
 
-    fn has(&self, disk: DiskId, chunk: &ChunkId, slot: u8) -> bool {
+    fn has_piece(&self, disk: DiskId, chunk: &ChunkId, slot: u8) -> bool {
         let piece = self.disks[&disk].pieces.get(chunk);
         piece.is_some_and(|p| !self.scheme.is_striped() || p.slot == slot)
     }
 
     /// Returns whether `disk` has the piece, or can copy or reconstruct it from disks that are up.
     fn obtainable(&self, chunk: &ChunkId, disk: DiskId, slot: u8) -> bool {
-        if self.has(disk, chunk, slot) {
+        if self.has_piece(disk, chunk, slot) {
             return true;
         }
 
         let topology = self.m.state.topology();
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
-        let there = |(s, d): &(u8, DiskId)| self.disks[d].alive && self.has(*d, chunk, *s);
+        let is_readable =
+            |(s, d): &(u8, DiskId)| self.disks[d].alive && self.has_piece(*d, chunk, *s);
         let slots: BTreeSet<u8> = row
             .holders()
             .filter(|(_, d)| *d != disk)
-            .filter(there)
+            .filter(is_readable)
             .map(|h| h.0)
             .collect();
         slots.contains(&slot) || slots.len() >= self.scheme.needed()
     }
 
     /// Backfills a disk's missing pieces. The backfill may be interrupted at random.
-    fn fill(&mut self, disk: DiskId) {
+    fn backfill(&mut self, disk: DiskId) {
         if !self.disks[&disk].alive || self.m.state.work_of(&[disk]).is_empty() {
             return;
         }
-        self.follow(disk);
+        self.follow_feed(disk);
 
         // Exclude groups that failed, and groups that have been listed twice.
         let mut exclude = BTreeSet::new();
@@ -485,11 +491,11 @@ impl Sim {
         exclude: &[PgKey],
     ) -> Option<(Vec<PgKey>, BTreeSet<PgKey>)> {
         let mut after = None;
-        let mut begun = None;
+        let mut first_page = None;
         let mut failed = BTreeSet::new();
 
         loop {
-            let known: Vec<(PoolId, PgId)> = begun
+            let known: Vec<(PoolId, PgId)> = first_page
                 .as_ref()
                 .map_or_else(Vec::new, |(_, groups, _): &(u64, Vec<_>, Vec<_>)| {
                     groups.clone()
@@ -499,7 +505,7 @@ impl Sim {
                 exclude,
                 after: after.as_ref(),
             };
-            let silent = self.silent();
+            let silent = self.unavailable_disks();
             let listed = self.m.state.list_missing(disk, listing, &silent).unwrap();
             let Response::Missing {
                 pieces,
@@ -512,7 +518,7 @@ impl Sim {
             else {
                 panic!()
             };
-            let (first, _, _) = begun.get_or_insert((as_of, groups, dirty));
+            let (first, _, _) = first_page.get_or_insert((as_of, groups, dirty));
             let first = *first;
 
             let mut got = Vec::new();
@@ -527,14 +533,14 @@ impl Sim {
                     continue;
                 }
 
-                let there = self.disks.get_mut(&disk).unwrap();
-                let held_until_ms = there
+                let sim_disk = self.disks.get_mut(&disk).unwrap();
+                let held_until_ms = sim_disk
                     .pieces
                     .get(&piece.chunk)
                     .map_or(0, |p| p.held_until_ms);
                 let slot = piece.slot;
                 let row_version = piece.row_version;
-                there.pieces.insert(
+                sim_disk.pieces.insert(
                     piece.chunk,
                     SimPiece {
                         slot,
@@ -563,7 +569,7 @@ impl Sim {
             self.close(disk, got, vec![], as_of);
             after = next;
             if after.is_none() {
-                let (_, groups, dirty) = begun.unwrap_or_default();
+                let (_, groups, dirty) = first_page.unwrap_or_default();
                 let clean = dirty
                     .iter()
                     .filter(|g| !failed.contains(*g))
@@ -582,7 +588,7 @@ impl Sim {
         clean: Vec<(PoolId, PgId)>,
         as_of: u64,
     ) {
-        let incarnation = Incarnation([self.disks[&disk].life; 16]);
+        let incarnation = Incarnation([self.disks[&disk].incarnation; 16]);
         self.m
             .run(Command::CloseTickets {
                 disk,
@@ -600,13 +606,13 @@ impl Sim {
         let topology = self.m.state.topology();
         let fact = |(id, d): (&DiskId, &SimDisk)| {
             let quarantined_ms = topology.disks[id].quarantined_ms;
-            let state = match d.since_ms {
+            let state = match d.down_since_ms {
                 _ if quarantined_ms.is_some() => DiskState::Down,
                 _ if d.alive => DiskState::Up,
                 Some(since) if since + 5 > self.m.index => DiskState::Suspect,
                 _ => DiskState::Down,
             };
-            let since = quarantined_ms.or(d.since_ms);
+            let since = quarantined_ms.or(d.down_since_ms);
             let down_since_ms = if state == DiskState::Down {
                 since
             } else {
@@ -634,7 +640,7 @@ impl Sim {
             )
         };
 
-        let mut groups = self.m.state.group_facts(&self.silent());
+        let mut groups = self.m.state.group_facts(&self.unavailable_disks());
         groups.retain(|g| g.key.0 == SIM);
         let snapshot = Snapshot {
             disks: self.disks.iter().map(fact).collect(),
@@ -686,18 +692,18 @@ impl Sim {
         match self.rng.roll(32) {
             0..=6 => self.put(),
             7..=9 => drop(self.plan(true)),
-            10..=14 => self.fill(disk),
-            15 | 16 => self.follow(disk),
-            17 => self.old = Some(self.m.state.topology()),
-            18 if !self.strict => self.rot(disk),
+            10..=14 => self.backfill(disk),
+            15 | 16 => self.follow_feed(disk),
+            17 => self.old_map = Some(self.m.state.topology()),
+            18 if !self.strict => self.corrupt_piece(disk),
             19 if !self.strict && self.rng.one_in(3) => self.wipe(disk),
-            20 | 21 => self.die_or_return(disk),
+            20 | 21 => self.toggle_outage(disk),
             22 => self.operate(disk),
             // A failed disk returns and has to re-verify its pieces.
             23 if self.rng.one_in(3) => drop(self.m.run(Command::MarkUnverified(disk)).unwrap()),
             23 if self.rng.one_in(3) => self.join(),
             23 if self.rng.one_in(4) => self.fail_permanently(disk),
-            23 if self.rng.one_in(3) => self.fill_up_or_free(disk),
+            23 if self.rng.one_in(3) => self.toggle_full(disk),
             23 if self.rng.one_in(3) => self.quarantine_or_release(disk),
             23 => self.apply_late_moves(),
             24 | 25 => self.purge(),
@@ -723,13 +729,13 @@ fn candidate(topology: &Topology, disk: DiskId) -> Candidate {
 
 #[test]
 #[allow(clippy::disallowed_methods)] // The environment is not an input of the state machine.
-fn histories_of_moves_never_count_what_is_not_there_and_heal() {
+fn random_histories_keep_invariants_and_heal() {
     let number =
         |name: &str, default: u64| std::env::var(name).map_or(default, |n| n.parse().unwrap());
     let count = number("WMALL_HISTORIES", 3_000);
     let from = number("WMALL_FROM", 0);
 
-    let one = |seed: u64| {
+    let run_history = |seed: u64| {
         let mut sim = Sim::new(seed);
         for _ in 0..80 {
             sim.step();
@@ -745,7 +751,7 @@ fn histories_of_moves_never_count_what_is_not_there_and_heal() {
             sim.deaths,
             sim.full,
             sim.halts,
-            sim.followed,
+            sim.deltas_applied,
             sim.replays.deletions,
             sim.replays.accepted,
             sim.replays.refused,
@@ -758,7 +764,7 @@ fn histories_of_moves_never_count_what_is_not_there_and_heal() {
     let half = |half: u64| {
         (from..from + count)
             .filter(|s| s % 2 == half)
-            .map(one)
+            .map(run_history)
             .fold([0; 14], add)
     };
     let sums = std::thread::scope(|scope| {

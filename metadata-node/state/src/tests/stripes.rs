@@ -93,7 +93,7 @@ fn listed(m: &Machine, disk: u32) -> Vec<(u8, Vec<PieceDigest>)> {
 }
 
 #[test]
-fn a_quorum_is_one_more_than_the_data_and_the_rest_becomes_tickets_with_digests() {
+fn shards_need_a_quorum_and_repairs_a_valid_digest() {
     let mut m = machine();
     let few = Err(ErrorCode::TooFewReceipts);
     assert_eq!(
@@ -152,7 +152,7 @@ fn digests_are_bound_by_the_first_commit() {
 }
 
 #[test]
-fn digests_go_with_their_chunk_and_a_recount_finds_those_that_did_not() {
+fn digests_are_recounted_and_deleted_with_the_chunk() {
     let mut m = machine();
     commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::All).unwrap();
     let audit = |m: &Machine, without: &[u8]| {
@@ -257,7 +257,7 @@ fn digest_unknown_after_a_rebuild_is_learned_from_backfill() {
 }
 
 #[test]
-fn a_doubted_shard_is_bad_only_if_another_one_was_committed() {
+fn doubted_shard_is_bad_only_if_its_digest_differs() {
     let mut m = machine();
     commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::Quorum).unwrap();
     let doubted = |n, slot, digest| wmall_proto::rpc::DoubtedPiece {
@@ -297,7 +297,7 @@ fn bad_piece_events_are_limited_to_one_per_minute() {
         })
         .unwrap();
     };
-    let told = |m: &Machine| match m.state.query(
+    let reported_counts = |m: &Machine| match m.state.query(
         &Query::Events {
             first: 1,
             limit: 100,
@@ -318,10 +318,10 @@ fn bad_piece_events_are_limited_to_one_per_minute() {
     };
 
     (1..=5).for_each(|n| report(&mut m, n));
-    assert_eq!(told(&m), [1], "the first at once");
+    assert_eq!(reported_counts(&m), [1], "the first at once");
 
     m.index += 60_000;
     report(&mut m, 6);
-    assert_eq!(told(&m), [1, 5], "and the rest together");
+    assert_eq!(reported_counts(&m), [1, 5], "and the rest together");
     m.assert_same_after_reload();
 }

@@ -134,7 +134,7 @@ proptest! {
 }
 
 #[test]
-fn a_new_null_version_is_listed_once_while_older_versions_are_deleted() {
+fn new_null_version_is_listed_once_during_deletes() {
     run_history(
         &[
             (7, 0, 1),
@@ -338,7 +338,7 @@ fn no_command_deletes_a_version_in_compliance_mode_early() {
 }
 
 #[test]
-fn a_noncurrent_version_ages_from_its_replacement() {
+fn noncurrent_version_ages_from_its_replacement() {
     let mut m = Machine::new();
     m.run(versioning(Versioning::Enabled)).unwrap();
     m.run(Command::Configure(
@@ -369,7 +369,7 @@ fn a_noncurrent_version_ages_from_its_replacement() {
 }
 
 #[test]
-fn each_condition_of_a_rule_spares_an_object() {
+fn rule_expires_only_if_every_filter_matches() {
     let tags = |value: &str| Tags::from([("门店".into(), value.into())]);
     let all = RuleFilter {
         tags: tags("a"),
@@ -432,7 +432,7 @@ fn each_condition_of_a_rule_spares_an_object() {
 }
 
 #[test]
-fn a_rule_aborts_old_uploads_and_leaves_objects() {
+fn rule_aborts_old_uploads_and_keeps_objects() {
     let mut m = Machine::new();
     m.put_version("x", 1);
     m.run(Command::Name(NameCommand::BeginMultipart(

@@ -57,7 +57,7 @@ fn reopen(disk: Arc<dyn Disk>) -> Result<(Journal, Vec<u32>), OpenError> {
 
 /// Runs a fixed workload of appends of many sizes that spans several segments. Returns the numbers of the
 /// acknowledged records.
-fn history(disk: Arc<dyn Disk>) -> Vec<u32> {
+fn run_workload(disk: Arc<dyn Disk>) -> Vec<u32> {
     let acknowledged = Arc::new(Mutex::new(Vec::new()));
     let Ok((journal, _)) = reopen(disk) else {
         return Vec::new();
@@ -88,7 +88,7 @@ fn history(disk: Arc<dyn Disk>) -> Vec<u32> {
 
 /// Conformance test for [`Disk`], run against both the real and the simulated implementation.
 fn appends_survive_a_clean_stop(disk: Arc<dyn Disk>) {
-    let acknowledged = history(disk.clone());
+    let acknowledged = run_workload(disk.clone());
     assert_eq!(acknowledged, (0..48).collect::<Vec<_>>());
 
     let mut payloads = Vec::new();
@@ -114,13 +114,15 @@ fn appends_survive_a_clean_stop(disk: Arc<dyn Disk>) {
 }
 
 #[test]
-fn a_real_disk_conforms() {
-    let folder = tempfile::tempdir().unwrap();
-    appends_survive_a_clean_stop(Arc::new(RealDisk::open(folder.path().join("j")).unwrap()));
+fn real_disk_conforms() {
+    let directory = tempfile::tempdir().unwrap();
+    appends_survive_a_clean_stop(Arc::new(
+        RealDisk::open(directory.path().join("j")).unwrap(),
+    ));
 }
 
 #[test]
-fn torn_bytes_on_both_sides_of_an_unwritten_range_are_zeroed() {
+fn torn_bytes_around_unwritten_range_are_zeroed() {
     let directory = tempfile::tempdir().unwrap();
     let disk = Arc::new(RealDisk::open(directory.path()).unwrap());
     let open = || {
@@ -146,21 +148,21 @@ fn torn_bytes_on_both_sides_of_an_unwritten_range_are_zeroed() {
 }
 
 #[test]
-fn the_simulated_disk_conforms() {
+fn simulated_disk_conforms() {
     appends_survive_a_clean_stop(Arc::new(SimDisk::new()));
 }
 
 #[test]
-fn a_power_cut_at_any_operation_loses_nothing_acknowledged() {
+fn power_cut_loses_no_acknowledged_record() {
     let whole = SimDisk::new();
-    history(Arc::new(whole.clone()));
+    run_workload(Arc::new(whole.clone()));
 
     // Batching depends on timing, so the number of operations varies. Go well past the usual count.
     for at in 1..=whole.operations() + 8 {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
             disk.fail_at(at, Fault::PowerCut);
-            let acknowledged = history(Arc::new(disk.clone()));
+            let acknowledged = run_workload(Arc::new(disk.clone()));
 
             let after = disk.crash(how, at);
             let (journal, seen) = reopen(Arc::new(after.clone())).unwrap_or_else(|e| {
@@ -185,7 +187,7 @@ fn a_power_cut_at_any_operation_loses_nothing_acknowledged() {
 }
 
 #[test]
-fn an_io_error_fences_and_is_never_retried() {
+fn io_error_fences_and_is_never_retried() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 8)]).unwrap();
@@ -210,7 +212,7 @@ fn an_io_error_fences_and_is_never_retried() {
 }
 
 #[test]
-fn a_full_disk_refuses_and_recovers() {
+fn full_disk_rejects_append_and_recovers() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 3000)]).unwrap();
@@ -273,7 +275,7 @@ fn segments_stay_within_their_bound() {
 }
 
 #[test]
-fn rot_before_acknowledged_records_is_an_error_and_not_a_tail() {
+fn corruption_is_not_mistaken_for_a_torn_tail() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     let at: Vec<Position> = (0..4)
@@ -298,12 +300,12 @@ fn rot_before_acknowledged_records_is_an_error_and_not_a_tail() {
 #[test]
 fn replayed_records_survive_a_later_power_cut() {
     let whole = SimDisk::new();
-    history(Arc::new(whole.clone()));
+    run_workload(Arc::new(whole.clone()));
 
     for at in 1..=whole.operations() + 8 {
         let disk = SimDisk::new();
         disk.fail_at(at, Fault::PowerCut);
-        history(Arc::new(disk.clone()));
+        run_workload(Arc::new(disk.clone()));
 
         let after = disk.killed();
         let (journal, seen) = reopen(Arc::new(after.clone())).unwrap();
@@ -318,15 +320,15 @@ fn replayed_records_survive_a_later_power_cut() {
 /// A sync fails and the process restarts without a reboot. Pages that are still cached but never reached the
 /// disk must not be treated as durable, even if a later sync succeeds.
 #[test]
-fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
+fn restart_ignores_cached_pages_of_failed_sync() {
     let whole = SimDisk::new();
-    history(Arc::new(whole.clone()));
+    run_workload(Arc::new(whole.clone()));
 
     let mut lost = 0;
     for at in 1..=whole.operations() + 8 {
         let disk = SimDisk::new();
         disk.fail_at(at, Fault::IoError);
-        let acknowledged = history(Arc::new(disk.clone()));
+        let acknowledged = run_workload(Arc::new(disk.clone()));
 
         let after = disk.killed();
         let (journal, seen) =
@@ -351,7 +353,7 @@ fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
 
 /// `open_damaged` reports the damaged record and replays all the others.
 #[test]
-fn rot_can_be_passed_over_record_by_record() {
+fn open_damaged_skips_only_the_corrupt_record() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     let at: Vec<Position> = (0..12)
@@ -474,9 +476,9 @@ fn lost_sync_marker_is_a_torn_tail_not_corruption() {
 }
 
 #[test]
-fn a_foreign_or_missing_segment_is_refused() {
+fn foreign_or_missing_segment_is_rejected() {
     let disk = SimDisk::new();
-    history(Arc::new(disk.clone()));
+    run_workload(Arc::new(disk.clone()));
 
     let foreign = Options {
         identity: [6; 16],
@@ -498,9 +500,9 @@ fn a_foreign_or_missing_segment_is_refused() {
 }
 
 #[test]
-fn replay_starts_where_it_is_told_and_retired_segments_are_gone() {
+fn replay_from_position_after_retiring_segments() {
     let disk = SimDisk::new();
-    history(Arc::new(disk.clone()));
+    run_workload(Arc::new(disk.clone()));
     let mut places = Vec::new();
     let journal = Journal::open(Arc::new(disk.clone()), options(), |found| {
         places.push(found.position);
@@ -528,7 +530,7 @@ fn replay_starts_where_it_is_told_and_retired_segments_are_gone() {
 
 /// Runs a workload that retires segments from the middle while appending. Returns the acknowledged records
 /// and the segments that were retired successfully.
-fn history_with_retirement(disk: Arc<dyn Disk>) -> (Vec<u32>, Vec<u64>) {
+fn run_workload_with_retirement(disk: Arc<dyn Disk>) -> (Vec<u32>, Vec<u64>) {
     let mut acknowledged = Vec::new();
     let mut retired = Vec::new();
     let Ok((journal, _)) = reopen(disk) else {
@@ -555,9 +557,9 @@ fn history_with_retirement(disk: Arc<dyn Disk>) -> (Vec<u32>, Vec<u64>) {
 }
 
 #[test]
-fn a_power_cut_while_segments_are_retired_loses_nothing_else() {
+fn power_cut_during_retirement_keeps_live_records() {
     let whole = SimDisk::new();
-    let (all, gone) = history_with_retirement(Arc::new(whole.clone()));
+    let (all, gone) = run_workload_with_retirement(Arc::new(whole.clone()));
     assert_eq!((all.len(), gone), (14, vec![1, 3, 0]));
 
     let in_retired = |n: u32| [0, 1, 3].contains(&(n / 2));
@@ -565,7 +567,7 @@ fn a_power_cut_while_segments_are_retired_loses_nothing_else() {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
             disk.fail_at(at, Fault::PowerCut);
-            let (acknowledged, retired) = history_with_retirement(Arc::new(disk.clone()));
+            let (acknowledged, retired) = run_workload_with_retirement(Arc::new(disk.clone()));
 
             let after = disk.crash(how, at);
             let (journal, seen) = reopen(Arc::new(after.clone()))
@@ -592,9 +594,9 @@ fn a_power_cut_while_segments_are_retired_loses_nothing_else() {
 }
 
 #[test]
-fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
+fn gaps_are_detected_and_reserve_is_enforced() {
     let disk = SimDisk::new();
-    history_with_retirement(Arc::new(disk.clone()));
+    run_workload_with_retirement(Arc::new(disk.clone()));
 
     let rotten = disk.crash(Crash::Drop, 0);
     rotten.flip("retired", 20);
@@ -651,9 +653,9 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
 
 /// The newest segment is never retired, so a retired list without any segment means that segments were lost.
 #[test]
-fn a_list_of_retired_segments_without_segments_is_damage_and_no_empty_journal() {
+fn retired_list_without_segments_is_corruption() {
     let disk = SimDisk::new();
-    history_with_retirement(Arc::new(disk.clone()));
+    run_workload_with_retirement(Arc::new(disk.clone()));
     for name in disk
         .list()
         .unwrap()
@@ -673,7 +675,7 @@ fn a_list_of_retired_segments_without_segments_is_damage_and_no_empty_journal() 
 }
 
 #[test]
-fn limits_are_errors() {
+fn oversized_records_are_rejected() {
     let (journal, _) = reopen(Arc::new(SimDisk::new())).unwrap();
     let large = record(0, SEGMENT as usize);
     assert!(matches!(
@@ -699,7 +701,7 @@ proptest! {
         at in 0usize..3000,
     ) {
         let disk = SimDisk::new();
-        history(Arc::new(disk.clone()));
+        run_workload(Arc::new(disk.clone()));
         let file = disk.open("0000000000.seg").unwrap();
         file.write_at(&[junk.into()], at as u64).unwrap();
         file.sync_all().unwrap();
@@ -712,8 +714,8 @@ proptest! {
 
 /// Long and short records, some written with direct I/O, are read back and replayed unchanged.
 #[test]
-fn what_is_cold_is_written_like_anything_else() {
-    let folder = tempfile::tempdir().unwrap();
+fn cold_records_round_trip() {
+    let directory = tempfile::tempdir().unwrap();
     let long = Options {
         segment_bytes: 8 << 20,
         max_bytes: 64 << 20,
@@ -721,7 +723,7 @@ fn what_is_cold_is_written_like_anything_else() {
         ..options()
     };
     let open = |seen: &mut Vec<u32>| {
-        let disk = Arc::new(RealDisk::open(folder.path()).unwrap());
+        let disk = Arc::new(RealDisk::open(directory.path()).unwrap());
         let found = |found: Found<'_>| {
             seen.push(number(found.meta));
             Ok(())
@@ -749,8 +751,8 @@ fn what_is_cold_is_written_like_anything_else() {
         for (record, place) in records(n).iter().zip(places) {
             let length = record.payload_length();
             let at = place.offset + (crate::format::RECORD_FIXED + record.meta.len() + 4) as u64;
-            let there = journal.read_vec(place.segment, at, length).unwrap();
-            assert!(there == record.payload.concat(), "record {n}");
+            let read_back = journal.read_vec(place.segment, at, length).unwrap();
+            assert!(read_back == record.payload.concat(), "record {n}");
         }
     }
 }

@@ -69,7 +69,8 @@ impl JsonLines {
     /// Formats one line, stamped with the current time.
     pub(super) fn line(
         &self,
-        (of, name): (&Metadata<'_>, &str),
+        metadata: &Metadata<'_>,
+        name: &str,
         request: Option<RequestTag>,
         mut values: Map<String, Value>,
     ) -> String {
@@ -84,10 +85,10 @@ impl JsonLines {
 
         let line = LogLine {
             time,
-            level: of.level().to_string(),
+            level: metadata.level().to_string(),
             role: self.role.clone(),
             node: self.node.clone(),
-            source: of.target().to_string(),
+            source: metadata.target().to_string(),
             code: code_of(name, &text),
             text,
             request: request.map(|id| id.to_string()),
@@ -108,7 +109,7 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let mut values = Values(Map::new());
+        let mut values = FieldCollector(Map::new());
         event.record(&mut values);
 
         let request = context.event_scope().and_then(RequestTag::in_scope);
@@ -123,25 +124,21 @@ where
         writeln!(
             writer,
             "{}",
-            self.line(
-                (event.metadata(), event.metadata().name()),
-                request,
-                values.0
-            )
+            self.line(event.metadata(), event.metadata().name(), request, values.0)
         )
     }
 }
 
 /// Collects the fields of an event.
-struct Values(Map<String, Value>);
+struct FieldCollector(Map<String, Value>);
 
-impl Values {
+impl FieldCollector {
     fn add(&mut self, field: &Field, value: impl Into<Value>) {
         self.0.insert(field.name().to_string(), value.into());
     }
 }
 
-impl Visit for Values {
+impl Visit for FieldCollector {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         self.add(field, format!("{value:?}"));
     }
@@ -172,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_is_one_word() {
+    fn event_code_is_the_name_or_snake_case_text() {
         assert_eq!(
             code_of("event a.rs:1", "a segment was compacted away"),
             "a_segment_was_compacted_away"

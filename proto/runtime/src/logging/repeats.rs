@@ -22,80 +22,86 @@ use super::json::JsonLines;
 /// Maximum number of lines that one call site may log in a burst.
 const BURST: u32 = 10;
 /// Minimum interval between lines from one call site, once it has used up its burst.
-const PAUSE: Duration = Duration::from_secs(1);
+const REFILL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The token bucket of one call site.
 #[derive(Debug)]
 struct CallSite {
-    left: u32,
+    tokens: u32,
     /// Time up to which tokens have been credited.
-    since: Instant,
-    held_back: u64,
+    refilled_at: Instant,
+    suppressed: u64,
 }
 
 impl CallSite {
     fn new(now: Instant) -> Self {
         Self {
-            left: BURST,
-            since: now,
-            held_back: 0,
+            tokens: BURST,
+            refilled_at: now,
+            suppressed: 0,
         }
     }
 
     /// Decides whether a line may be logged at `now`. If so, returns the number of lines suppressed before
     /// it.
     fn admit(&mut self, now: Instant) -> Option<u64> {
-        let pauses = now.saturating_duration_since(self.since).as_secs() / PAUSE.as_secs();
-        self.left = self
-            .left
-            .saturating_add(pauses.min(u64::from(BURST)) as u32)
+        let refills =
+            now.saturating_duration_since(self.refilled_at).as_secs() / REFILL_INTERVAL.as_secs();
+        self.tokens = self
+            .tokens
+            .saturating_add(refills.min(u64::from(BURST)) as u32)
             .min(BURST);
-        self.since = if self.left == BURST {
+        self.refilled_at = if self.tokens == BURST {
             now
         } else {
-            self.since + PAUSE * pauses as u32
+            self.refilled_at + REFILL_INTERVAL * refills as u32
         };
 
-        if self.left == 0 {
-            self.held_back += 1;
+        if self.tokens == 0 {
+            self.suppressed += 1;
             return None;
         }
 
-        self.left -= 1;
-        Some(std::mem::take(&mut self.held_back))
+        self.tokens -= 1;
+        Some(std::mem::take(&mut self.suppressed))
     }
 }
 
 /// The rate-limiting filter. Keeps one entry for each call site that has logged.
-pub(super) struct Repeats {
+pub(super) struct LogRateLimiter {
     /// `None` if the log format is human-readable text.
     json: Option<JsonLines>,
-    places: Mutex<HashMap<Identifier, CallSite>>,
+    call_sites: Mutex<HashMap<Identifier, CallSite>>,
 }
 
-impl Repeats {
+impl LogRateLimiter {
     pub(super) fn new(json: Option<JsonLines>) -> Self {
         Self {
             json,
-            places: Mutex::default(),
+            call_sites: Mutex::default(),
         }
     }
 
     /// Reports the number of suppressed lines. Writes directly to stderr, because `tracing` drops an event
     /// that is emitted while another is being handled.
-    fn say(&self, count: u64, of: &Metadata<'_>) {
+    fn report_suppressed(&self, count: u64, metadata: &Metadata<'_>) {
         let text = "log lines similar to the next one were suppressed";
         let line = match &self.json {
             None => {
                 let mut time = String::new();
                 let _ = SystemTime.format_time(&mut Writer::new(&mut time));
-                format!("{time} {:>5} {}: {count} {text}", of.level(), of.target())
+                format!(
+                    "{time} {:>5} {}: {count} {text}",
+                    metadata.level(),
+                    metadata.target()
+                )
             }
             Some(json) => {
                 let values = [("message", Value::from(text)), ("count", count.into())];
                 let code = "lines_of_the_kind_of_the_next_one_are_left_out";
                 json.line(
-                    (of, code),
+                    metadata,
+                    code,
                     None,
                     values
                         .into_iter()
@@ -109,7 +115,7 @@ impl Repeats {
     }
 }
 
-impl<S> Filter<S> for Repeats {
+impl<S> Filter<S> for LogRateLimiter {
     fn enabled(&self, _: &Metadata<'_>, _: &Context<'_, S>) -> bool {
         true
     }
@@ -120,21 +126,24 @@ impl<S> Filter<S> for Repeats {
     }
 
     fn event_enabled(&self, event: &Event<'_>, _: &Context<'_, S>) -> bool {
-        let of = event.metadata();
-        if *of.level() > Level::INFO {
+        let metadata = event.metadata();
+        if *metadata.level() > Level::INFO {
             return true;
         }
 
         let now = Instant::now();
-        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
-        let admitted = places
-            .entry(of.callsite())
+        let mut call_sites = self
+            .call_sites
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let admitted = call_sites
+            .entry(metadata.callsite())
             .or_insert_with(|| CallSite::new(now))
             .admit(now);
-        drop(places);
+        drop(call_sites);
 
         if let Some(held_back) = admitted.filter(|held_back| *held_back > 0) {
-            self.say(held_back, of);
+            self.report_suppressed(held_back, metadata);
         }
         admitted.is_some()
     }
@@ -148,22 +157,22 @@ mod tests {
     fn call_site_logs_a_burst_then_one_line_per_second() {
         let begun = Instant::now();
         let at = |ms| begun + Duration::from_millis(ms);
-        let mut place = CallSite::new(begun);
+        let mut call_site = CallSite::new(begun);
         let mut written = Vec::new();
 
         // Ten lines per second, for five seconds.
         for n in 0..50 {
-            written.extend(place.admit(at(n * 100)).map(|held_back| (n, held_back)));
+            written.extend(call_site.admit(at(n * 100)).map(|held_back| (n, held_back)));
         }
         let burst = (0..10).map(|n| (n, 0));
         let later = [(10, 0), (20, 9), (30, 9), (40, 9)];
         assert_eq!(written, burst.chain(later).collect::<Vec<_>>());
 
         // After an idle period the full burst is available again, and the suppressed lines are reported.
-        assert_eq!(place.admit(at(60_000)), Some(9));
+        assert_eq!(call_site.admit(at(60_000)), Some(9));
         assert_eq!(
             (0..20)
-                .filter(|_| place.admit(at(60_001)).is_some())
+                .filter(|_| call_site.admit(at(60_001)).is_some())
                 .count(),
             BURST as usize - 1
         );

@@ -3,7 +3,7 @@
 //! entry.
 //!
 //! Buffering does not weaken recovery: the log is replayed from the position stored in the view, and that
-//! position is written together with the changes that it covers. [`Bounds`] limits the buffered bytes; at the
+//! position is written together with the changes that it covers. [`BufferLimits`] limits the buffered bytes; at the
 //! limit, writers block until the thread catches up.
 
 use std::sync::{Arc, Condvar, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -20,29 +20,29 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Size and time limits of the buffer. A key that is overwritten counts once.
 #[derive(Clone, Copy)]
-struct Bounds {
+struct BufferLimits {
     /// Buffered bytes that trigger a flush before the interval elapses.
-    enough: usize,
+    flush_bytes: usize,
     /// Buffered bytes, including those being flushed, at which writers block.
-    most: usize,
+    max_bytes: usize,
     /// Interval between flushes.
-    round: Duration,
+    flush_interval: Duration,
 }
 
-const SHORT: Bounds = Bounds {
-    enough: 1 << 20,
-    most: 6 << 20,
-    round: Duration::from_millis(250),
+const DEFAULT_LIMITS: BufferLimits = BufferLimits {
+    flush_bytes: 1 << 20,
+    max_bytes: 6 << 20,
+    flush_interval: Duration::from_millis(250),
 };
-const LONG: Bounds = Bounds {
-    enough: 128 << 20,
-    most: 160 << 20,
-    round: Duration::from_secs(60),
+const WRITE_BACK_LIMITS: BufferLimits = BufferLimits {
+    flush_bytes: 128 << 20,
+    max_bytes: 160 << 20,
+    flush_interval: Duration::from_secs(60),
 };
 
 /// The changes that are buffered in memory.
 #[derive(Default)]
-struct Tables {
+struct BufferTables {
     active: Changes,
     bytes: usize,
     /// Changes being written to the engine. Reads check them before the engine until the write completes.
@@ -50,7 +50,7 @@ struct Tables {
     frozen_bytes: usize,
 }
 
-impl Tables {
+impl BufferTables {
     fn add(&mut self, mut changes: Changes) {
         let bytes = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, Vec::len);
         // `append` is linear in the size of both maps, so use it only for a batch larger than the buffer.
@@ -65,55 +65,55 @@ impl Tables {
         }
 
         for (key, value) in changes {
-            let of_key = key.len();
-            self.bytes += of_key + bytes(&value);
+            let key_length = key.len();
+            self.bytes += key_length + bytes(&value);
             self.bytes -= self
                 .active
                 .insert(key, value)
-                .map_or(0, |former| of_key + bytes(&former));
+                .map_or(0, |former| key_length + bytes(&former));
         }
     }
 }
 
 /// Whether the flush thread has been asked to stop, or a flush has failed.
 #[derive(Default)]
-struct Signal {
+struct FlushStatus {
     closed: bool,
     failed: Option<StoreError>,
 }
 
-struct Shared<S> {
-    below: S,
-    bounds: Bounds,
-    tables: RwLock<Tables>,
-    signal: Mutex<Signal>,
+struct SharedBuffer<S> {
+    engine: S,
+    bounds: BufferLimits,
+    tables: RwLock<BufferTables>,
+    signal: Mutex<FlushStatus>,
     changed: Condvar,
-    /// Held while writing to `below`, so that batches are applied in order.
+    /// Held while writing to `engine`, so that batches are applied in order.
     writing: Mutex<()>,
 }
 
 /// A view with an in-memory write buffer.
 pub struct Buffered<S> {
-    shared: Arc<Shared<S>>,
+    shared: Arc<SharedBuffer<S>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl<S: OnDisk> Shared<S> {
-    fn read(&self) -> RwLockReadGuard<'_, Tables> {
+impl<S: OnDisk> SharedBuffer<S> {
+    fn read(&self) -> RwLockReadGuard<'_, BufferTables> {
         self.tables.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self) -> RwLockWriteGuard<'_, Tables> {
+    fn write(&self) -> RwLockWriteGuard<'_, BufferTables> {
         self.tables.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn signal(&self) -> MutexGuard<'_, Signal> {
+    fn signal(&self) -> MutexGuard<'_, FlushStatus> {
         self.signal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes all buffered changes to the engine.
     fn drain(&self) -> Result<(), StoreError> {
-        let _one = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         // After a failed write, keep its changes readable and write no later ones.
         if let Some(error) = self.signal().failed.clone() {
             return Err(error);
@@ -128,7 +128,7 @@ impl<S: OnDisk> Shared<S> {
         let outcome = if frozen.is_empty() {
             Ok(())
         } else {
-            self.below.apply(&frozen)
+            self.engine.apply(&frozen)
         };
 
         // After a failure the frozen changes stay readable; the owner stops at its next write.
@@ -147,10 +147,11 @@ impl<S: OnDisk> Shared<S> {
         loop {
             let closed = {
                 let signal = self.signal();
-                let idle = |s: &mut Signal| !s.closed && self.read().bytes < self.bounds.enough;
-                let waited = self
-                    .changed
-                    .wait_timeout_while(signal, self.bounds.round, idle);
+                let idle =
+                    |s: &mut FlushStatus| !s.closed && self.read().bytes < self.bounds.flush_bytes;
+                let waited =
+                    self.changed
+                        .wait_timeout_while(signal, self.bounds.flush_interval, idle);
                 waited.unwrap_or_else(PoisonError::into_inner).0.closed
             };
 
@@ -162,20 +163,20 @@ impl<S: OnDisk> Shared<S> {
 }
 
 impl<S: OnDisk> Buffered<S> {
-    /// Wraps `below` in a buffer of up to 6 MiB, flushed at least every 250 ms.
-    pub fn new(below: S) -> Self {
-        Self::within(below, SHORT)
+    /// Wraps `engine` in a buffer of up to 6 MiB, flushed at least every 250 ms.
+    pub fn new(engine: S) -> Self {
+        Self::with_limits(engine, DEFAULT_LIMITS)
     }
 
-    /// Wraps `below` in a buffer that holds up to 160 MiB for up to a minute. Suits large values that are
+    /// Wraps `engine` in a buffer that holds up to 160 MiB for up to a minute. Suits large values that are
     /// overwritten often, since only the latest version reaches the disk.
-    pub fn write_back(below: S) -> Self {
-        Self::within(below, LONG)
+    pub fn write_back(engine: S) -> Self {
+        Self::with_limits(engine, WRITE_BACK_LIMITS)
     }
 
-    fn within(below: S, bounds: Bounds) -> Self {
-        let shared = Arc::new(Shared {
-            below,
+    fn with_limits(engine: S, bounds: BufferLimits) -> Self {
+        let shared = Arc::new(SharedBuffer {
+            engine,
             bounds,
             tables: RwLock::default(),
             signal: Mutex::default(),
@@ -203,7 +204,7 @@ impl<S: OnDisk> Buffered<S> {
             }
 
             let tables = self.shared.read();
-            if tables.bytes + tables.frozen_bytes < self.shared.bounds.most {
+            if tables.bytes + tables.frozen_bytes < self.shared.bounds.max_bytes {
                 return Ok(());
             }
             drop(tables);
@@ -226,7 +227,7 @@ impl<S: OnDisk> Store for Buffered<S> {
             }
         }
         // A key that is in neither table is already in the engine, or does not exist.
-        self.shared.below.get(key)
+        self.shared.engine.get(key)
     }
 
     fn scan_within(
@@ -237,8 +238,8 @@ impl<S: OnDisk> Store for Buffered<S> {
     ) -> Result<Vec<Pair>, StoreError> {
         // Read the engine's first page without the lock, so that writers do not wait while the
         // engine syncs. The page is valid only if `frozen` has not been replaced meanwhile.
-        let pages = || Pages::new(&self.shared.below, prefix, after, (limit, bytes));
-        let moving = Arc::downgrade(&self.shared.read().frozen);
+        let pages = || EngineCursor::new(&self.shared.engine, prefix, after, limit, bytes);
+        let frozen_before = Arc::downgrade(&self.shared.read().frozen);
         let mut stored = pages();
         let first_page = stored.peek().map(drop);
 
@@ -246,7 +247,7 @@ impl<S: OnDisk> Store for Buffered<S> {
         // batch that the engine is applying is also in `frozen`, which takes precedence, so a half-applied
         // batch is never visible.
         let tables = self.shared.read();
-        if moving.as_ptr() == Arc::as_ptr(&tables.frozen) {
+        if frozen_before.as_ptr() == Arc::as_ptr(&tables.frozen) {
             first_page?;
         } else {
             stored = pages();
@@ -259,11 +260,11 @@ impl<S: OnDisk> Store for Buffered<S> {
         let mut out = Vec::new();
         let mut taken = 0;
         while out.len() < limit && taken < bytes {
-            let below = stored.peek()?.map(|(key, _)| key.clone());
+            let stored_key = stored.peek()?.map(|(key, _)| key.clone());
             let heads = [
                 active.peek().map(|(k, _)| *k),
                 frozen.peek().map(|(k, _)| *k),
-                below.as_ref(),
+                stored_key.as_ref(),
             ];
             let Some(key) = heads.into_iter().flatten().min().cloned() else {
                 break;
@@ -294,10 +295,10 @@ impl<S: OnDisk> Store for Buffered<S> {
 
         let mut tables = self.shared.write();
         tables.add(changes);
-        let enough = tables.bytes >= self.shared.bounds.enough;
+        let should_flush = tables.bytes >= self.shared.bounds.flush_bytes;
         drop(tables);
 
-        if enough {
+        if should_flush {
             // Taking the lock prevents a lost wakeup: the thread has seen the new bytes or is already
             // waiting.
             drop(self.shared.signal());
@@ -308,56 +309,56 @@ impl<S: OnDisk> Store for Buffered<S> {
 
     fn freeze_all(&self) -> Result<Pairs, StoreError> {
         self.shared.drain()?;
-        self.shared.below.freeze_all()
+        self.shared.engine.freeze_all()
     }
 
     fn clear(&self) -> Result<(), StoreError> {
-        let _one = self
+        let _writing = self
             .shared
             .writing
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let mut tables = self.shared.write();
-        *tables = Tables::default();
-        self.shared.below.clear()
+        *tables = BufferTables::default();
+        self.shared.engine.clear()
     }
 
     fn beside(&self) -> Result<Box<dyn Store>, StoreError> {
-        self.shared.below.beside()
+        self.shared.engine.beside()
     }
 
     fn swap_in(&self) -> Result<(), StoreError> {
         // Ensure that no batch is being written to the tree that is being replaced.
-        let _one = self
+        let _writing = self
             .shared
             .writing
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let mut tables = self.shared.write();
-        *tables = Tables::default();
-        self.shared.below.swap_in()
+        *tables = BufferTables::default();
+        self.shared.engine.swap_in()
     }
 
     fn tidy(&self) {
-        self.shared.below.tidy();
+        self.shared.engine.tidy();
     }
 
     fn flush(&self) {
         if self.shared.drain().is_ok() {
-            self.shared.below.flush();
+            self.shared.engine.flush();
         }
     }
 
     fn distrust(&self) {
-        self.shared.below.distrust();
+        self.shared.engine.distrust();
     }
 
     fn trust(&self) {
-        self.shared.below.trust();
+        self.shared.engine.trust();
     }
 
     fn failed(&self) -> Option<StoreError> {
-        self.shared.below.failed()
+        self.shared.engine.failed()
     }
 }
 
@@ -366,7 +367,7 @@ impl<S: OnDisk + Freeze> Freeze for Buffered<S> {
         // Flush most of the buffer first, without blocking readers.
         self.shared.drain()?;
 
-        let _one = self
+        let _writing = self
             .shared
             .writing
             .lock()
@@ -377,9 +378,9 @@ impl<S: OnDisk + Freeze> Freeze for Buffered<S> {
 
         // Hold the lock throughout, so that no write lands between the final flush and the snapshot.
         let mut tables = self.shared.write();
-        self.shared.below.apply(&tables.active)?;
-        *tables = Tables::default();
-        self.shared.below.freeze(prefix)
+        self.shared.engine.apply(&tables.active)?;
+        *tables = BufferTables::default();
+        self.shared.engine.freeze(prefix)
     }
 }
 
@@ -399,8 +400,8 @@ impl<S> Drop for Buffered<S> {
 }
 
 /// A cursor over the engine's pairs under a prefix, fetched one page at a time.
-struct Pages<'a, S> {
-    below: &'a S,
+struct EngineCursor<'a, S> {
+    engine: &'a S,
     prefix: &'a [u8],
     after: Option<Vec<u8>>,
     page: std::collections::VecDeque<Pair>,
@@ -409,17 +410,18 @@ struct Pages<'a, S> {
     ended: bool,
 }
 
-impl<'a, S: Store> Pages<'a, S> {
+impl<'a, S: Store> EngineCursor<'a, S> {
     fn new(
-        below: &'a S,
+        engine: &'a S,
         prefix: &'a [u8],
         after: Option<&[u8]>,
-        (pairs, bytes): (usize, usize),
+        pairs: usize,
+        bytes: usize,
     ) -> Self {
         let after = after.map(<[u8]>::to_vec);
         let page = std::collections::VecDeque::new();
         Self {
-            below,
+            engine,
             prefix,
             after,
             page,
@@ -431,7 +433,7 @@ impl<'a, S: Store> Pages<'a, S> {
     fn peek(&mut self) -> Result<Option<&Pair>, StoreError> {
         if self.page.is_empty() && !self.ended {
             let page = self
-                .below
+                .engine
                 .scan_within(self.prefix, self.after.as_deref(), self.bounds)?;
             let (pairs, bytes) = self.bounds;
             self.ended = page.len() < pairs && page.iter().map(length).sum::<usize>() < bytes;
@@ -461,19 +463,19 @@ mod tests {
     use wmall_kv::MemoryStore;
 
     #[test]
-    fn a_buffer_makes_no_difference() {
+    fn buffered_store_matches_memory_store() {
         compare_with_memory::<SledStore>();
         compare_with_memory::<LsmStore>();
     }
 
     #[test]
-    fn a_key_that_is_written_again_counts_once() {
+    fn overwritten_key_counts_once() {
         let some = |keys: u8, length| {
             (0..keys)
                 .map(|key| (vec![key], Some(vec![0; length])))
                 .collect()
         };
-        let mut tables = Tables::default();
+        let mut tables = BufferTables::default();
         let steps = [
             (some(100, 9), 1000),
             (some(50, 19), 1500),
@@ -488,15 +490,15 @@ mod tests {
     }
 
     #[test]
-    fn writers_that_outrun_the_engine_stay_within_the_bound() {
-        let folder = tempfile::tempdir().unwrap();
-        let below = LsmStore::create_anew(&folder.path().join("view")).unwrap();
-        let buffered = Buffered::within(
-            below,
-            Bounds {
-                enough: 800,
-                most: 1000,
-                ..LONG
+    fn fast_writer_stays_within_buffer_limit() {
+        let directory = tempfile::tempdir().unwrap();
+        let engine = LsmStore::create_anew(&directory.path().join("view")).unwrap();
+        let buffered = Buffered::with_limits(
+            engine,
+            BufferLimits {
+                flush_bytes: 800,
+                max_bytes: 1000,
+                ..WRITE_BACK_LIMITS
             },
         );
 
@@ -514,8 +516,8 @@ mod tests {
     /// Applies the same random operations to a buffered view and an in-memory store, flushing at random
     /// points.
     fn compare_with_memory<S: OnDisk>() {
-        let folder = tempfile::tempdir().unwrap();
-        let buffered = Buffered::new(S::create_anew(&folder.path().join("view")).unwrap());
+        let directory = tempfile::tempdir().unwrap();
+        let buffered = Buffered::new(S::create_anew(&directory.path().join("view")).unwrap());
         let memory = MemoryStore::default();
 
         let mut state = 7u64;
@@ -564,7 +566,7 @@ mod tests {
         }
 
         drop(buffered);
-        let again = S::open_trusted(&folder.path().join("view")).unwrap();
+        let again = S::open_trusted(&directory.path().join("view")).unwrap();
         assert_eq!(
             again.scan(b"", None, 100).unwrap(),
             memory.scan(b"", None, 100).unwrap()

@@ -9,14 +9,14 @@ use lsm_tree::{AbstractTree, AnyTree, InternalValue, Memtable, SeqNo};
 type SearchTables = dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + Sync;
 
 #[derive(Clone)]
-struct Sources {
+struct LookupSources {
     memtable: Arc<Memtable>,
     tables: Arc<SearchTables>,
 }
 
 /// Serves point lookups from a memtable and from the tables that hold all earlier changes.
-pub(super) struct Lookup {
-    sources: RwLock<Sources>,
+pub(super) struct PointLookup {
+    sources: RwLock<LookupSources>,
     /// Held during a refresh, so that older tables never replace newer ones.
     tree: Mutex<AnyTree>,
 }
@@ -33,9 +33,9 @@ fn current_tables(tree: &AnyTree) -> Arc<SearchTables> {
     })
 }
 
-impl Lookup {
+impl PointLookup {
     pub(super) fn new(tree: AnyTree) -> Arc<Self> {
-        let sources = Sources {
+        let sources = LookupSources {
             memtable: tree.active_memtable(),
             tables: current_tables(&tree),
         };
@@ -45,7 +45,7 @@ impl Lookup {
         })
     }
 
-    fn sources(&self) -> Sources {
+    fn sources(&self) -> LookupSources {
         self.sources
             .read()
             .unwrap_or_else(PoisonError::into_inner)
@@ -53,7 +53,7 @@ impl Lookup {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> lsm_tree::Result<Option<Vec<u8>>> {
-        let Sources { memtable, tables } = self.sources();
+        let LookupSources { memtable, tables } = self.sources();
         let entry = match memtable.get(key, SeqNo::MAX) {
             None => tables(key)?,
             found => found,
@@ -76,7 +76,7 @@ impl Lookup {
 
     fn refresh(&self, memtable: impl FnOnce(&AnyTree) -> Arc<Memtable>) {
         let tree = self.tree.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = Sources {
+        let new = LookupSources {
             memtable: memtable(&tree),
             tables: current_tables(&tree),
         };

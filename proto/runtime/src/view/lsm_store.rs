@@ -1,7 +1,7 @@
 //! A view backed by an LSM tree, whose cost per key stays low at tens of millions of keys.
 //!
 //! The tree has no write-ahead log of its own. After a crash, the owner replays its log from the position of
-//! the last memtable flush ([`Tree::write_out`]).
+//! the last memtable flush ([`Tree::flush_memtable`]).
 
 use std::fs;
 use std::ops::Bound;
@@ -14,9 +14,9 @@ use lsm_tree::config::PinningPolicy;
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, Guard, SeqNo, SequenceNumberCounter};
 use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
-use super::lookup::Lookup;
+use super::lookup::PointLookup;
 use super::merger::{LARGE_TREE_BYTES, Merger};
-use super::trust::{OnDisk, Trust, catching, mark_origin};
+use super::trust::{OnDisk, ViewTrust, catch_engine_failure, mark_origin};
 
 /// Size of the cache for blocks, indexes and filters, in bytes.
 const CACHE_BYTES: u64 = 24 << 20;
@@ -27,23 +27,23 @@ const FLUSH_BYTES: u64 = wmall_kv::BULK_BYTES as u64;
 const LARGE_FLUSH_BYTES: u64 = 3 * FLUSH_BYTES;
 /// A write flushes the memtable if the last flush is this old, so that a lightly used view stays near the end
 /// of its log.
-const WRITTEN_EVERY: Duration = Duration::from_secs(60);
+const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of level-0 runs awaiting compaction. Beyond this, writers help to compact.
-const MAX_UNMERGED: usize = 16;
+const MAX_LEVEL0_RUNS: usize = 16;
 
 /// Names of the two trees, which take turns as the active one.
-const NAMES: [&str; 2] = ["tree", "tree-2"];
+const TREE_NAMES: [&str; 2] = ["tree", "tree-2"];
 /// Key of a tree's generation, which each swap increments. The tree with the higher generation is active.
-const TURN: &[u8] = b"\0turn";
+const GENERATION_KEY: &[u8] = b"\0turn";
 
 /// A view stored in one of two LSM trees. The other tree is used to build a replacement.
 pub struct LsmStore {
-    folder: PathBuf,
+    directory: PathBuf,
     cache: Arc<Cache>,
-    map: RwLock<Arc<Tree>>,
-    /// The replacement tree created by [`Store::beside`].
-    beside: Mutex<Option<Arc<Tree>>>,
-    trust: Trust,
+    active: RwLock<Arc<Tree>>,
+    /// The replacement tree created by [`Store::replacement`].
+    replacement: Mutex<Option<Arc<Tree>>>,
+    trust: ViewTrust,
 }
 
 struct Tree {
@@ -51,8 +51,8 @@ struct Tree {
     tree: AnyTree,
     seqno: SequenceNumberCounter,
     /// Time of the last memtable flush. The lock is held while changes are applied.
-    written: Mutex<Instant>,
-    lookup: Arc<Lookup>,
+    last_flush: Mutex<Instant>,
+    lookup: Arc<PointLookup>,
     /// Set by a failed flush, which leaves changes in a memtable that only the engine searches.
     has_sealed_memtable: AtomicBool,
     merger: Merger,
@@ -62,8 +62,8 @@ struct Tree {
 ///
 /// The file `current` holds the list's version N (8 bytes), then the XXH3-128 of the file `vN` (16 bytes),
 /// both little-endian.
-fn check_list(folder: &Path) -> std::io::Result<()> {
-    let current = match fs::read(folder.join("current")) {
+fn verify_table_list(directory: &Path) -> std::io::Result<()> {
+    let current = match fs::read(directory.join("current")) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         current => current?,
     };
@@ -77,7 +77,7 @@ fn check_list(folder: &Path) -> std::io::Result<()> {
     let (number, rest) = current.split_first_chunk().ok_or_else(damaged)?;
     let checksum = rest.first_chunk().ok_or_else(damaged)?;
 
-    let list = fs::read(folder.join(format!("v{}", u64::from_le_bytes(*number))))?;
+    let list = fs::read(directory.join(format!("v{}", u64::from_le_bytes(*number))))?;
     if xxhash_rust::xxh3::xxh3_128(&list) == u128::from_le_bytes(*checksum) {
         Ok(())
     } else {
@@ -87,16 +87,16 @@ fn check_list(folder: &Path) -> std::io::Result<()> {
 
 impl Tree {
     fn open(
-        folder: &Path,
+        directory: &Path,
         name: &'static str,
         cache: &Arc<Cache>,
-        trust: &Trust,
+        trust: &ViewTrust,
     ) -> lsm_tree::Result<Self> {
-        check_list(&folder.join(name))?;
+        verify_table_list(&directory.join(name))?;
 
         let seqno = SequenceNumberCounter::default();
         let visible = SequenceNumberCounter::default();
-        let config = Config::new(folder.join(name), seqno.clone(), visible.clone());
+        let config = Config::new(directory.join(name), seqno.clone(), visible.clone());
         // Partition filters and indexes: otherwise one lookup would reload a whole one after cache eviction.
         let in_parts = || PinningPolicy::new([false, true]);
         let config = config
@@ -108,13 +108,13 @@ impl Tree {
         seqno.fetch_max(next);
         visible.fetch_max(next);
 
-        let lookup = Lookup::new(tree.clone());
+        let lookup = PointLookup::new(tree.clone());
         let merger = Merger::start(tree.clone(), lookup.clone(), seqno.clone(), trust.clone())?;
         Ok(Self {
             name,
             tree,
             seqno,
-            written: Mutex::new(Instant::now()),
+            last_flush: Mutex::new(Instant::now()),
             lookup,
             has_sealed_memtable: false.into(),
             merger,
@@ -138,41 +138,44 @@ impl Tree {
     }
 
     /// Returns the tree's generation, or `None` if it has never been active.
-    fn turn(&self) -> lsm_tree::Result<Option<u64>> {
+    fn generation(&self) -> lsm_tree::Result<Option<u64>> {
         Ok(self
-            .get(TURN)?
+            .get(GENERATION_KEY)?
             .and_then(|bytes| bytes.try_into().ok())
             .map(u64::from_le_bytes))
     }
 
     /// Applies a batch atomically: either all of its changes reach the disk or none do.
     fn apply(&self, changes: &Changes) -> lsm_tree::Result<()> {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_flush = self
+            .last_flush
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
 
         let bytes = changes
             .iter()
             .map(|(key, value)| (key.len() + value.as_ref().map_or(0, Vec::len)) as u64)
             .sum();
-        self.merger.expect(bytes);
+        self.merger.record_write(bytes);
 
         if bytes >= FLUSH_BYTES {
             self.record_flush(self.ingest(changes))?;
-            return self.write_out(&mut written);
+            return self.flush_memtable(&mut last_flush);
         }
 
         let seqno = self.seqno.next();
-        let mut unwritten = 0;
+        let mut memtable_bytes = 0;
         for (key, value) in changes {
-            (_, unwritten) = match value {
+            (_, memtable_bytes) = match value {
                 Some(value) => self.tree.insert(key.as_slice(), value.as_slice(), seqno),
                 None => self.tree.remove(key.as_slice(), seqno),
             };
         }
 
-        let is_full = unwritten >= LARGE_FLUSH_BYTES
-            || unwritten >= FLUSH_BYTES && self.tree.disk_space() < LARGE_TREE_BYTES;
-        if is_full || written.elapsed() >= WRITTEN_EVERY {
-            self.write_out(&mut written)?;
+        let is_full = memtable_bytes >= LARGE_FLUSH_BYTES
+            || memtable_bytes >= FLUSH_BYTES && self.tree.disk_space() < LARGE_TREE_BYTES;
+        if is_full || last_flush.elapsed() >= FLUSH_INTERVAL {
+            self.flush_memtable(&mut last_flush)?;
         }
         Ok(())
     }
@@ -191,20 +194,25 @@ impl Tree {
     }
 
     /// Durably flushes the memtable to a new table.
-    fn write_out(&self, written: &mut MutexGuard<'_, Instant>) -> lsm_tree::Result<()> {
+    fn flush_memtable(&self, last_flush: &mut MutexGuard<'_, Instant>) -> lsm_tree::Result<()> {
         self.record_flush(self.tree.flush_active_memtable(self.seqno.get()))?;
-        **written = Instant::now();
+        **last_flush = Instant::now();
 
         self.merger.wake();
-        if self.tree.l0_run_count() > MAX_UNMERGED {
-            self.merger.help()
+        if self.tree.l0_run_count() > MAX_LEVEL0_RUNS {
+            self.merger.compact_now()
         } else {
             Ok(())
         }
     }
 
     fn flush(&self) -> lsm_tree::Result<()> {
-        self.write_out(&mut self.written.lock().unwrap_or_else(PoisonError::into_inner))
+        self.flush_memtable(
+            &mut self
+                .last_flush
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+        )
     }
 }
 
@@ -213,37 +221,40 @@ impl OnDisk for LsmStore {
 
     fn open(folder: &Path) -> Result<Self, StoreError> {
         let cache = Arc::new(Cache::with_capacity_bytes(CACHE_BYTES));
-        let trust = Trust::new(folder);
+        let trust = ViewTrust::new(folder);
 
-        let map = catching("opening", || {
+        let active = catch_engine_failure("opening", || {
             let mut newest: Option<(u64, Tree)> = None;
-            for name in NAMES.into_iter().filter(|name| folder.join(name).exists()) {
+            for name in TREE_NAMES
+                .into_iter()
+                .filter(|name| folder.join(name).exists())
+            {
                 let tree = Tree::open(folder, name, &cache, &trust)?;
-                let turn = tree.turn()?;
-                if let Some(turn) =
-                    turn.filter(|turn| newest.as_ref().is_none_or(|(t, _)| t < turn))
+                let generation = tree.generation()?;
+                if let Some(generation) = generation
+                    .filter(|generation| newest.as_ref().is_none_or(|(t, _)| t < generation))
                 {
-                    newest = Some((turn, tree));
+                    newest = Some((generation, tree));
                 }
             }
 
             match newest {
                 Some((_, tree)) => Ok(tree),
                 None => {
-                    let tree = Tree::open(folder, NAMES[0], &cache, &trust)?;
-                    tree.apply(&turn_is(0))?;
+                    let tree = Tree::open(folder, TREE_NAMES[0], &cache, &trust)?;
+                    tree.apply(&generation_change(0))?;
                     Ok::<_, lsm_tree::Error>(tree)
                 }
             }
         })?;
 
         let folder = folder.to_path_buf();
-        let map = RwLock::new(Arc::new(map));
+        let active = RwLock::new(Arc::new(active));
         Ok(Self {
-            folder,
+            directory: folder,
             cache,
-            map,
-            beside: Mutex::default(),
+            active,
+            replacement: Mutex::default(),
             trust,
         })
     }
@@ -256,35 +267,40 @@ fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     Some([&prefix[..last], &[prefix[last] + 1]].concat())
 }
 
-fn turn_is(turn: u64) -> Changes {
-    Changes::from([(TURN.to_vec(), Some(turn.to_le_bytes().to_vec()))])
+fn generation_change(generation: u64) -> Changes {
+    Changes::from([(
+        GENERATION_KEY.to_vec(),
+        Some(generation.to_le_bytes().to_vec()),
+    )])
 }
 
 impl LsmStore {
-    fn map(&self) -> Arc<Tree> {
-        self.map
+    fn active_tree(&self) -> Arc<Tree> {
+        self.active
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
     }
 
-    fn beside(&self) -> MutexGuard<'_, Option<Arc<Tree>>> {
-        self.beside.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_replacement(&self) -> MutexGuard<'_, Option<Arc<Tree>>> {
+        self.replacement
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the name of the inactive tree.
-    fn other(&self) -> &'static str {
-        if self.map().name == NAMES[0] {
-            NAMES[1]
+    fn inactive_name(&self) -> &'static str {
+        if self.active_tree().name == TREE_NAMES[0] {
+            TREE_NAMES[1]
         } else {
-            NAMES[0]
+            TREE_NAMES[0]
         }
     }
 }
 
 impl Store for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.trust.guard("reading", || self.map().get(key))
+        self.trust.guard("reading", || self.active_tree().get(key))
     }
 
     fn scan_within(
@@ -303,7 +319,7 @@ impl Store for LsmStore {
                 return Ok(Vec::new());
             }
 
-            let pairs = self.map().tree.range(
+            let pairs = self.active_tree().tree.range(
                 (start, end.map_or(Bound::Unbounded, Bound::Excluded)),
                 SeqNo::MAX,
                 None,
@@ -313,7 +329,8 @@ impl Store for LsmStore {
     }
 
     fn apply(&self, changes: &Changes) -> Result<(), StoreError> {
-        self.trust.guard("writing", || self.map().apply(changes))
+        self.trust
+            .guard("writing", || self.active_tree().apply(changes))
     }
 
     fn freeze_all(&self) -> Result<Pairs, StoreError> {
@@ -329,39 +346,48 @@ impl Store for LsmStore {
 
     fn beside(&self) -> Result<Box<dyn Store>, StoreError> {
         self.tidy();
-        let open =
-            || Tree::open(&self.folder, self.other(), &self.cache, &self.trust).map(Arc::new);
+        let open = || {
+            Tree::open(
+                &self.directory,
+                self.inactive_name(),
+                &self.cache,
+                &self.trust,
+            )
+            .map(Arc::new)
+        };
         let tree = self.trust.guard("opening", open)?;
-        *self.beside() = Some(tree.clone());
+        *self.lock_replacement() = Some(tree.clone());
 
-        let folder = self.folder.clone();
+        let folder = self.directory.clone();
         let cache = self.cache.clone();
         let trust = self.trust.clone();
-        let map = RwLock::new(tree);
+        let active = RwLock::new(tree);
         let beside = Self {
-            folder,
+            directory: folder,
             cache,
-            map,
-            beside: Mutex::default(),
+            active,
+            replacement: Mutex::default(),
             trust,
         };
 
-        mark_origin(&beside, &self.folder)?;
+        mark_origin(&beside, &self.directory)?;
         Ok(Box::new(beside))
     }
 
     /// Flushing one table commits the swap, so after a crash either the old or the new tree is active.
     fn swap_in(&self) -> Result<(), StoreError> {
         let nothing = || StoreError("there is no replacement database to swap in".into());
-        let tree = self.beside().take().ok_or_else(nothing)?;
+        let tree = self.lock_replacement().take().ok_or_else(nothing)?;
 
         self.trust.guard("swapping", || {
-            tree.apply(&turn_is(self.map().turn()?.unwrap_or_default() + 1))?;
+            tree.apply(&generation_change(
+                self.active_tree().generation()?.unwrap_or_default() + 1,
+            ))?;
             tree.flush()
         })?;
 
         let former = std::mem::replace(
-            &mut *self.map.write().unwrap_or_else(PoisonError::into_inner),
+            &mut *self.active.write().unwrap_or_else(PoisonError::into_inner),
             tree,
         );
         // Dropping waits for a running compaction, so do it after releasing the lock.
@@ -370,8 +396,8 @@ impl Store for LsmStore {
     }
 
     fn tidy(&self) {
-        *self.beside() = None;
-        match fs::remove_dir_all(self.folder.join(self.other())) {
+        *self.lock_replacement() = None;
+        match fs::remove_dir_all(self.directory.join(self.inactive_name())) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 tracing::warn!(
                     name: "a_tree_that_is_no_longer_used_could_not_be_removed",
@@ -385,7 +411,7 @@ impl Store for LsmStore {
 
     fn flush(&self) {
         // `guard` records any failure, and the owner sees it through `failed`.
-        let _ = self.trust.guard("writing", || self.map().flush());
+        let _ = self.trust.guard("writing", || self.active_tree().flush());
     }
 
     fn distrust(&self) {
@@ -403,12 +429,15 @@ impl Store for LsmStore {
 
 impl Freeze for LsmStore {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
-        let tree = self.map();
+        let tree = self.active_tree();
         let trust = self.trust.clone();
         let pairs = trust.guard("listing", || {
             // The lock keeps out half-applied batches. The engine's iterator pins the tables and memtable
             // that it started with, regardless of later compactions and flushes.
-            let _written = tree.written.lock().unwrap_or_else(PoisonError::into_inner);
+            let _written = tree
+                .last_flush
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
             Ok::<_, StoreError>(tree.tree.range(
                 wmall_kv::range_of(prefix, None),
                 tree.seqno.get(),
@@ -457,7 +486,7 @@ mod tests {
         store.apply(&changes(3)).unwrap();
         store.flush();
 
-        let map = store.map();
+        let map = store.active_tree();
         let _syncing = map.tree.get_version_history_lock();
         let (found, awaited) = std::sync::mpsc::channel();
         let reader = store.clone();
@@ -500,16 +529,16 @@ mod tests {
     }
 
     #[test]
-    fn a_map_that_was_swapped_out_is_removed_and_the_other_is_left() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = LsmStore::create_anew(&folder.path().join("view")).unwrap();
+    fn tidy_removes_only_the_inactive_tree() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = LsmStore::create_anew(&directory.path().join("view")).unwrap();
         store.apply(&changes(2500)).unwrap();
 
         let beside = Store::beside(&store).unwrap();
         beside.apply(&changes(3)).unwrap();
         drop(beside);
         store.swap_in().unwrap();
-        let trees = || fs::read_dir(folder.path().join("view")).unwrap().count();
+        let trees = || fs::read_dir(directory.path().join("view")).unwrap().count();
         assert_eq!(trees(), 2);
 
         store.tidy();
@@ -533,9 +562,9 @@ mod tests {
     }
 
     #[test]
-    fn a_frozen_map_stays_as_it_was_while_the_map_changes() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Buffered::new(LsmStore::create_anew(&folder.path().join("view")).unwrap());
+    fn frozen_iterator_ignores_later_writes() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Buffered::new(LsmStore::create_anew(&directory.path().join("view")).unwrap());
         let value = |round: u8, n: usize| Some(vec![round; 50 + n % 50]);
         let round = |round: u8| -> Changes {
             let keys = (0..3000usize).filter(|n| round == 0 || n % 3 > 0);
@@ -578,8 +607,8 @@ mod tests {
     /// Keys that are repeatedly overwritten and then deleted leave nothing behind, in tables or in memory.
     #[test]
     fn compaction_drops_overwritten_and_deleted_values() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = LsmStore::create_anew(&folder.path().join("view")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let store = LsmStore::create_anew(&directory.path().join("view")).unwrap();
 
         for round in 0..40u8 {
             let all = changes(2000).into_keys();
@@ -592,7 +621,7 @@ mod tests {
             store.flush();
         }
 
-        let map = store.map();
+        let map = store.active_tree();
         let deadline = Instant::now() + Duration::from_secs(60);
         assert!(store.scan(b"", None, 10).unwrap().is_empty());
         // One round writes 200 kB.
@@ -607,9 +636,9 @@ mod tests {
     }
 
     #[test]
-    fn large_batches_keep_their_order_among_small_ones_through_merges_and_starts() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("view");
+    fn bulk_and_small_batches_apply_in_order() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("view");
         let model = wmall_kv::MemoryStore::default();
         let mut store = LsmStore::create_anew(&path).unwrap();
 

@@ -11,27 +11,27 @@ use std::thread::JoinHandle;
 use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, AnyTree, SequenceNumberCounter};
 
-use super::lookup::Lookup;
-use super::trust::Trust;
+use super::lookup::PointLookup;
+use super::trust::ViewTrust;
 use crate::volume::free_bytes;
 
 /// Compactions that one new table can trigger: into the first level, and from there downwards.
-const MERGES: usize = 3;
+const COMPACTIONS_PER_PASS: usize = 3;
 /// Minimum size of a bulk write, in bytes.
 const BULK_BYTES: u64 = 64 << 20;
 /// A tree of this size always gets the large first level, so that a key passes through fewer levels.
 pub(super) const LARGE_TREE_BYTES: u64 = 512 << 20;
 /// Number of consecutive smaller writes after which the first level shrinks again. Shrinking compacts the
 /// whole level.
-const PATIENCE: u8 = 16;
+const BULK_MODE_WRITES: u8 = 16;
 /// Free bytes required for a large first level. Compacting it writes up to half of this before any table is
 /// deleted.
-const BULK_ROOM: u64 = 4 << 30;
+const BULK_FREE_BYTES: u64 = 4 << 30;
 
 /// Free bytes that a compaction with the default first level may need.
-const USUAL_ROOM: u64 = 256 << 20;
+const DEFAULT_FREE_BYTES: u64 = 256 << 20;
 /// Number of level-0 runs at which compaction is no longer postponed for lack of space.
-const MAX_POSTPONED: usize = 200;
+const MAX_POSTPONED_RUNS: usize = 200;
 
 /// Size of the first level. `tables` is also the number of level-0 tables that triggers a compaction.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,50 +40,52 @@ struct FirstLevel {
     table_bytes: u64,
 }
 
-const USUAL: FirstLevel = FirstLevel {
+const DEFAULT_LEVEL: FirstLevel = FirstLevel {
     tables: 4,
     table_bytes: 16 << 20,
 };
-const BULK: FirstLevel = FirstLevel {
+const BULK_LEVEL: FirstLevel = FirstLevel {
     tables: 16,
     table_bytes: 64 << 20,
 };
 
 impl FirstLevel {
-    fn of(bulk_for: u8, tree_bytes: u64, free_bytes: impl FnOnce() -> u64) -> Self {
-        if (bulk_for > 0 || tree_bytes >= LARGE_TREE_BYTES) && free_bytes() >= BULK_ROOM {
-            BULK
+    fn of(bulk_writes_left: u8, tree_bytes: u64, free_bytes: impl FnOnce() -> u64) -> Self {
+        if (bulk_writes_left > 0 || tree_bytes >= LARGE_TREE_BYTES)
+            && free_bytes() >= BULK_FREE_BYTES
+        {
+            BULK_LEVEL
         } else {
-            USUAL
+            DEFAULT_LEVEL
         }
     }
 }
 
 /// Returns the number of writes for which bulk mode remains on, after a write of `bytes` bytes.
-fn count_write(bulk_for: u8, bytes: u64) -> u8 {
+fn count_write(bulk_writes_left: u8, bytes: u64) -> u8 {
     if bytes >= BULK_BYTES {
-        PATIENCE
+        BULK_MODE_WRITES
     } else {
-        bulk_for.saturating_sub(1)
+        bulk_writes_left.saturating_sub(1)
     }
 }
 
-struct Levels {
+struct CompactionState {
     tree: AnyTree,
-    lookup: Arc<Lookup>,
+    lookup: Arc<PointLookup>,
     seqno: SequenceNumberCounter,
     /// Number of further writes for which bulk mode remains on.
-    bulk_for: AtomicU8,
+    bulk_writes_left: AtomicU8,
 }
 
-impl Levels {
+impl CompactionState {
     /// Runs one compaction pass. Old versions of a key are never read, so none are kept.
     fn merge(&self) -> lsm_tree::Result<()> {
         let free = || free_bytes(&self.tree.tree_config().path).unwrap_or(0);
         // Postpone compaction if space is low. Running out of space would force a rebuild, whereas
         // more runs only slow reads down.
-        if self.tree.l0_run_count() < MAX_POSTPONED
-            && free() < self.tree.disk_space().min(USUAL_ROOM)
+        if self.tree.l0_run_count() < MAX_POSTPONED_RUNS
+            && free() < self.tree.disk_space().min(DEFAULT_FREE_BYTES)
         {
             return Ok(());
         }
@@ -92,7 +94,7 @@ impl Levels {
             tables,
             table_bytes,
         } = FirstLevel::of(
-            self.bulk_for.load(Ordering::Relaxed),
+            self.bulk_writes_left.load(Ordering::Relaxed),
             self.tree.disk_space(),
             free,
         );
@@ -102,7 +104,7 @@ impl Levels {
                 .with_table_target_size(table_bytes),
         );
 
-        (0..MERGES).try_for_each(|_| {
+        (0..COMPACTIONS_PER_PASS).try_for_each(|_| {
             self.tree.compact(strategy.clone(), self.seqno.get())?;
             self.lookup.after_compaction();
             Ok(())
@@ -111,7 +113,7 @@ impl Levels {
 
     /// Runs the compaction thread. One large batch can trigger many compactions, so the thread sleeps only
     /// after a pass that changes nothing.
-    fn run(&self, woken: &Receiver<()>, trust: &Trust) {
+    fn run(&self, woken: &Receiver<()>, trust: &ViewTrust) {
         let mut has_merged = true;
         let is_open = || woken.try_recv() != Err(TryRecvError::Disconnected);
         while (has_merged && is_open()) || woken.recv().is_ok() {
@@ -126,7 +128,7 @@ impl Levels {
 
 /// Handle to the compaction thread. Dropping it stops and joins the thread.
 pub(super) struct Merger {
-    levels: Arc<Levels>,
+    levels: Arc<CompactionState>,
     wake: Option<SyncSender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -135,15 +137,15 @@ impl Merger {
     /// Spawns the thread, which first compacts any tables left by an earlier process.
     pub(super) fn start(
         tree: AnyTree,
-        lookup: Arc<Lookup>,
+        lookup: Arc<PointLookup>,
         seqno: SequenceNumberCounter,
-        trust: Trust,
+        trust: ViewTrust,
     ) -> std::io::Result<Self> {
-        let levels = Arc::new(Levels {
+        let levels = Arc::new(CompactionState {
             tree,
             lookup,
             seqno,
-            bulk_for: AtomicU8::new(0),
+            bulk_writes_left: AtomicU8::new(0),
         });
 
         let (wake, woken) = sync_channel(1);
@@ -160,11 +162,11 @@ impl Merger {
     }
 
     /// Records a write of `bytes` bytes, which predicts the size of the next writes.
-    pub(super) fn expect(&self, bytes: u64) {
+    pub(super) fn record_write(&self, bytes: u64) {
         // Load and store do not race: the tree has one writer at a time.
-        let bulk_for = &self.levels.bulk_for;
-        bulk_for.store(
-            count_write(bulk_for.load(Ordering::Relaxed), bytes),
+        let bulk_writes_left = &self.levels.bulk_writes_left;
+        bulk_writes_left.store(
+            count_write(bulk_writes_left.load(Ordering::Relaxed), bytes),
             Ordering::Relaxed,
         );
     }
@@ -178,7 +180,7 @@ impl Merger {
     }
 
     /// Compacts on the caller's thread. Used by a writer that outpaces the background thread.
-    pub(super) fn help(&self) -> lsm_tree::Result<()> {
+    pub(super) fn compact_now(&self) -> lsm_tree::Result<()> {
         self.levels.merge()
     }
 }
@@ -197,23 +199,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_level_is_large_for_a_while_after_a_bulk_write_if_the_disk_has_room() {
+    fn bulk_write_enlarges_first_level_temporarily() {
         let after = |small_writes| {
             (0..small_writes).fold(count_write(0, BULK_BYTES), |left, _| count_write(left, 9))
         };
         let level = |bulk_for, free| FirstLevel::of(bulk_for, 0, || free);
 
         assert_eq!(
-            [0, PATIENCE - 1, PATIENCE].map(|n| level(after(n), BULK_ROOM)),
-            [BULK, BULK, USUAL]
+            [0, BULK_MODE_WRITES - 1, BULK_MODE_WRITES].map(|n| level(after(n), BULK_FREE_BYTES)),
+            [BULK_LEVEL, BULK_LEVEL, DEFAULT_LEVEL]
         );
-        assert_eq!(level(after(0), BULK_ROOM - 1), USUAL);
-        assert_eq!(level(count_write(0, BULK_BYTES - 1), BULK_ROOM), USUAL);
+        assert_eq!(level(after(0), BULK_FREE_BYTES - 1), DEFAULT_LEVEL);
+        assert_eq!(
+            level(count_write(0, BULK_BYTES - 1), BULK_FREE_BYTES),
+            DEFAULT_LEVEL
+        );
     }
 
     #[test]
-    fn the_first_level_of_a_large_tree_is_large_if_the_disk_has_room() {
-        assert_eq!(FirstLevel::of(0, LARGE_TREE_BYTES, || BULK_ROOM), BULK);
-        assert_eq!(FirstLevel::of(0, LARGE_TREE_BYTES, || BULK_ROOM - 1), USUAL);
+    fn large_tree_gets_bulk_level_if_space_allows() {
+        assert_eq!(
+            FirstLevel::of(0, LARGE_TREE_BYTES, || BULK_FREE_BYTES),
+            BULK_LEVEL
+        );
+        assert_eq!(
+            FirstLevel::of(0, LARGE_TREE_BYTES, || BULK_FREE_BYTES - 1),
+            DEFAULT_LEVEL
+        );
     }
 }

@@ -92,14 +92,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_swapped_in_is_there_at_the_next_start() {
+    fn swap_survives_restart() {
         swap_and_restart::<SledStore>();
         swap_and_restart::<LsmStore>();
     }
 
     fn swap_and_restart<S: OnDisk>() {
-        let folder = tempfile::tempdir().unwrap();
-        let view = folder.path().join("view");
+        let directory = tempfile::tempdir().unwrap();
+        let view = directory.path().join("view");
         let put = |store: &dyn Store, key: &str| {
             store
                 .apply(&Changes::from([(key.into(), Some(b"v".to_vec()))]))
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_lsm_tree_in_its_own_directory_survives_a_reboot() {
+    fn only_uncopied_lsm_tree_is_trusted_after_reboot() {
         let directory = tempfile::tempdir().unwrap();
         let [lsm, sled, copy] = ["lsm", "sled", "copy"].map(|name| directory.path().join(name));
         let store = LsmStore::create_anew(&lsm).unwrap();
@@ -148,13 +148,13 @@ mod tests {
         store.mark_boot("earlier").unwrap();
         drop(store);
 
-        copy_folder(&lsm, &copy, &mut Vec::new());
+        copy_directory(&lsm, &copy, &mut Vec::new());
         assert_eq!(
             LsmStore::open_trusted(&lsm)
                 .unwrap()
                 .scan(b"", None, 99)
                 .unwrap(),
-            after(1)
+            contents_after(1)
         );
         assert!(LsmStore::open_trusted(&copy).is_none());
 
@@ -166,35 +166,35 @@ mod tests {
     }
 
     #[test]
-    fn all_maps_conform() {
+    fn all_stores_conform() {
         conforms(&MemoryStore::default());
 
-        let folder = tempfile::tempdir().unwrap();
-        let sled = SledStore::create_anew(&folder.path().join("view")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let sled = SledStore::create_anew(&directory.path().join("view")).unwrap();
         conforms(&sled);
         conforms(&Buffered::new(sled));
 
-        let lsm = LsmStore::create_anew(&folder.path().join("lsm")).unwrap();
+        let lsm = LsmStore::create_anew(&directory.path().join("lsm")).unwrap();
         conforms(&lsm);
         conforms(&Buffered::new(lsm));
     }
 
     #[test]
-    fn a_damaged_folder_is_an_error_and_no_panic() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("conf"), b"\xff\xff nonsense").unwrap();
-        assert!(SledStore::open_trusted(folder.path()).is_none());
+    fn corrupt_directory_is_rejected_without_panic() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("conf"), b"\xff\xff nonsense").unwrap();
+        assert!(SledStore::open_trusted(directory.path()).is_none());
 
-        let view = folder.path().join("view");
+        let view = directory.path().join("view");
         fs::create_dir(&view).unwrap();
         fs::write(view.join("conf"), b"\xff\xff nonsense").unwrap();
         let anew = SledStore::create_anew(&view).unwrap();
         assert!(anew.scan(b"", None, 1).unwrap().is_empty());
-        assert!(folder.path().join("view.broken").exists());
+        assert!(directory.path().join("view.broken").exists());
     }
 
     /// Returns the expected contents after `batches` batches. Each batch stores its number under `position`.
-    fn after(batches: u32) -> Vec<Pair> {
+    fn contents_after(batches: u32) -> Vec<Pair> {
         let mut map = std::collections::BTreeMap::new();
         for batch in 1..=batches {
             map.extend(batch_of(batch));
@@ -218,7 +218,7 @@ mod tests {
     }
 
     /// Copies a directory recursively, and appends the paths of the copied files to `files`.
-    fn copy_folder(
+    fn copy_directory(
         from: &std::path::Path,
         to: &std::path::Path,
         files: &mut Vec<std::path::PathBuf>,
@@ -228,7 +228,7 @@ mod tests {
             let entry = entry.unwrap();
             let copied = to.join(entry.file_name());
             if entry.file_type().unwrap().is_dir() {
-                copy_folder(&entry.path(), &copied, files);
+                copy_directory(&entry.path(), &copied, files);
             } else {
                 fs::copy(entry.path(), &copied).unwrap();
                 files.push(copied);
@@ -246,14 +246,14 @@ mod tests {
     #[test]
     fn a_flipped_byte_in_a_view_is_never_read_as_something_else() {
         let Ok(first) = std::env::var(FIRST_FLIP) else {
-            let folder = tempfile::tempdir().unwrap();
+            let directory = tempfile::tempdir().unwrap();
             let mut first = 0;
             while first < 2 * FLIPS {
                 let output = std::process::Command::new(std::env::current_exe().unwrap())
                     .args(["--exact", "--nocapture"])
                     .arg("view::tests::a_flipped_byte_in_a_view_is_never_read_as_something_else")
                     .env(FIRST_FLIP, first.to_string())
-                    .current_dir(folder.path())
+                    .current_dir(directory.path())
                     .output()
                     .unwrap();
                 let stdout = output.stdout;
@@ -268,12 +268,12 @@ mod tests {
                     String::from_utf8_lossy(&stdout)
                 );
 
-                first = fs::read_to_string(folder.path().join("flip"))
+                first = fs::read_to_string(directory.path().join("flip"))
                     .unwrap()
                     .parse::<usize>()
                     .unwrap()
                     + 1;
-                let view = folder.path().join("view");
+                let view = directory.path().join("view");
                 assert!(
                     LsmStore::open_trusted(&view).is_none(),
                     "the next start would end as well"
@@ -290,8 +290,8 @@ mod tests {
     }
 
     /// Writes a view and returns its directory.
-    fn written<S: OnDisk>(folder: &std::path::Path) -> std::path::PathBuf {
-        let whole = folder.join("whole");
+    fn write_view<S: OnDisk>(directory: &std::path::Path) -> std::path::PathBuf {
+        let whole = directory.join("whole");
         let store = S::create_anew(&whole).unwrap();
         for n in 1..=BATCHES {
             store.apply(&batch_of(n)).unwrap();
@@ -305,8 +305,8 @@ mod tests {
     /// Flips one bit at a time in an engine's files. Reads must either return exactly what was written up to
     /// the view's recorded position, or fail and cause a rebuild.
     fn flip_bytes<S: OnDisk>(flips: std::ops::Range<usize>) {
-        let folder = tempfile::tempdir().unwrap();
-        let whole = written::<S>(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let whole = write_view::<S>(directory.path());
         let to = std::path::absolute("view").unwrap();
         let mut refused = 0;
         let mut shorter = 0;
@@ -317,7 +317,7 @@ mod tests {
             let _ = fs::remove_dir_all(&to);
             let _ = fs::remove_file(to.with_extension("suspect"));
             let mut files = Vec::new();
-            copy_folder(&whole, &to, &mut files);
+            copy_directory(&whole, &to, &mut files);
             files.sort();
 
             let mut state = (flip as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -363,7 +363,7 @@ mod tests {
             let position = position.map_or(0, |p| u32::from_le_bytes(p.try_into().unwrap()));
             assert_eq!(
                 pairs,
-                after(position),
+                contents_after(position),
                 "flip {flip}: byte {at} of {}",
                 file.display()
             );

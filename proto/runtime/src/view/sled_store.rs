@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use wmall_kv::{Changes, Pair, Store, StoreError};
 
-use super::trust::{OnDisk, Trust, catching};
+use super::trust::{OnDisk, ViewTrust, catch_engine_failure};
 use crate::boot::boot_id;
 
 /// Size of sled's page cache, in bytes. Unbounded, it grows to gigabytes at a few million keys.
@@ -15,21 +15,21 @@ const CACHE_BYTES: u64 = 16 << 20;
 /// Names of the two trees, which take turns as the active tree.
 const TREES: [&str; 2] = ["view", "view-2"];
 /// Key that holds the name of the active tree. It is stored outside both trees.
-const CURRENT: &[u8] = b"current";
+const ACTIVE_TREE_KEY: &[u8] = b"current";
 
 /// Keys deleted per batch when a tree is removed.
 const REMOVAL_BATCH_KEYS: usize = 1000;
 
 /// How long to wait for the lock of a recently closed database, and the delay between attempts.
-const RELEASE: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(10);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// A view stored in a sled database.
 pub struct SledStore {
     // Declared before `db`, because a tree must be dropped before its database.
     tree: RwLock<sled::Tree>,
     db: sled::Db,
-    trust: Trust,
+    trust: ViewTrust,
 }
 
 impl OnDisk for SledStore {
@@ -40,9 +40,9 @@ impl OnDisk for SledStore {
             .flush_every_ms(None)
             .print_profile_on_drop(false);
 
-        let (tree, db) = catching("opening", || {
+        let (tree, db) = catch_engine_failure("opening", || {
             let db = open_once_released(&config)?;
-            let current = db.get(CURRENT)?;
+            let current = db.get(ACTIVE_TREE_KEY)?;
             let name = TREES
                 .iter()
                 .find(|name| current.as_deref() == Some(name.as_bytes()));
@@ -53,7 +53,7 @@ impl OnDisk for SledStore {
         Ok(Self {
             tree: RwLock::new(tree),
             db,
-            trust: Trust::new(folder),
+            trust: ViewTrust::new(folder),
         })
     }
 }
@@ -61,11 +61,11 @@ impl OnDisk for SledStore {
 /// Opens a database, retrying while it is locked. A thread in sled's pool can hold the lock briefly after the
 /// last handle is dropped.
 fn open_once_released(config: &sled::Config) -> Result<sled::Db, sled::Error> {
-    let deadline = Instant::now() + RELEASE;
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         match config.open() {
             Err(error) if is_locked(&error) && Instant::now() < deadline => {
-                std::thread::sleep(PAUSE)
+                std::thread::sleep(LOCK_RETRY_DELAY)
             }
             outcome => return outcome,
         }
@@ -87,7 +87,7 @@ impl SledStore {
     }
 
     /// Returns the name of the inactive tree.
-    fn other(&self) -> &'static str {
+    fn inactive_name(&self) -> &'static str {
         if self.tree().name() == TREES[0].as_bytes() {
             TREES[1]
         } else {
@@ -104,7 +104,7 @@ impl SledStore {
             .db
             .tree_names()
             .iter()
-            .any(|there| there == name.as_bytes())
+            .any(|existing| existing == name.as_bytes())
         {
             return Ok(());
         }
@@ -195,7 +195,7 @@ impl Store for SledStore {
         self.tidy();
         let tree = self
             .trust
-            .guard("opening", || self.db.open_tree(self.other()))?;
+            .guard("opening", || self.db.open_tree(self.inactive_name()))?;
 
         let beside = Self {
             tree: RwLock::new(tree),
@@ -211,9 +211,9 @@ impl Store for SledStore {
     fn swap_in(&self) -> Result<(), StoreError> {
         self.distrust();
 
-        let name = self.other();
+        let name = self.inactive_name();
         let tree = self.trust.guard("swapping", || {
-            self.db.insert(CURRENT, name)?;
+            self.db.insert(ACTIVE_TREE_KEY, name)?;
             self.db.flush()?;
             self.db.open_tree(name)
         })?;
@@ -227,7 +227,7 @@ impl Store for SledStore {
         // `guard` records any failure, and the owner sees it through `failed`.
         let _ = self
             .trust
-            .guard("removing a tree", || self.remove_tree(self.other()));
+            .guard("removing a tree", || self.remove_tree(self.inactive_name()));
     }
 
     fn distrust(&self) {
@@ -256,7 +256,7 @@ impl Store for SledStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::trust::suspect_mark;
+    use crate::view::trust::suspect_marker_path;
 
     fn trees(store: &SledStore) -> usize {
         store
@@ -268,9 +268,9 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_of_several_batches_is_removed_and_the_other_is_left() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = SledStore::create_anew(&folder.path().join("view")).unwrap();
+    fn tidy_removes_large_inactive_tree() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = SledStore::create_anew(&directory.path().join("view")).unwrap();
         let changes = |keys: usize| {
             (0..keys)
                 .map(|n| (format!("k{n:05}").into(), Some(vec![1; 9])))
@@ -306,27 +306,27 @@ mod tests {
     }
 
     #[test]
-    fn a_view_that_has_failed_is_not_trusted_for_a_swap() {
-        let folder = tempfile::tempdir().unwrap();
-        let view = folder.path().join("view");
+    fn swap_leaves_failed_view_suspect() {
+        let directory = tempfile::tempdir().unwrap();
+        let view = directory.path().join("view");
         let store = SledStore::create_anew(&view).unwrap();
 
         drop(store.beside().unwrap());
         store.swap_in().unwrap();
-        assert!(!suspect_mark(&view).exists());
+        assert!(!suspect_marker_path(&view).exists());
 
         store.tidy();
         drop(store.beside().unwrap());
         store.trust.fail();
         store.swap_in().unwrap();
-        assert!(suspect_mark(&view).exists());
+        assert!(suspect_marker_path(&view).exists());
     }
 
     #[test]
-    fn a_database_that_stays_open_is_refused_as_locked() {
-        let folder = tempfile::tempdir().unwrap();
-        let _open = SledStore::open(folder.path()).unwrap();
-        let error = open_once_released(&sled::Config::new().path(folder.path())).unwrap_err();
+    fn second_open_fails_as_locked() {
+        let directory = tempfile::tempdir().unwrap();
+        let _open = SledStore::open(directory.path()).unwrap();
+        let error = open_once_released(&sled::Config::new().path(directory.path())).unwrap_err();
         assert!(is_locked(&error), "{error}");
     }
 }

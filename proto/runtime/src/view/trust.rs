@@ -34,7 +34,7 @@ pub trait OnDisk: Store + Sized {
     /// therefore marked suspect while it is being opened, so that the next start rebuilds it.
     fn open_trusted(folder: &Path) -> Option<Self> {
         let boot = boot_id();
-        if boot.is_empty() && !Self::IS_CRASH_SAFE || suspect_mark(folder).exists() {
+        if boot.is_empty() && !Self::IS_CRASH_SAFE || suspect_marker_path(folder).exists() {
             tracing::warn!(
                 name: "a_view_failed_before_or_the_boot_cannot_be_told_it_is_built_anew",
                 "rebuilding a database: it failed earlier, or the machine's boot ID is unavailable"
@@ -42,7 +42,7 @@ pub trait OnDisk: Store + Sized {
             return None;
         }
 
-        let trust = Trust::new(folder);
+        let trust = ViewTrust::new(folder);
         trust.distrust();
         let store = Self::open(folder)
             .inspect_err(
@@ -57,13 +57,13 @@ pub trait OnDisk: Store + Sized {
             .ok()?;
 
         // A view without a boot ID was never completely written, unless it is new.
-        let same = stored
+        let is_same_boot = stored
             .as_deref()
             .map(|b| !b.is_empty() && b == boot.as_bytes());
         let is_new = || store.scan(b"", None, 1).is_ok_and(|pairs| pairs.is_empty());
         let is_durable = Self::IS_CRASH_SAFE
             && store.get(DIRECTORY_KEY).ok()? == Some(directory_id(folder).ok()?);
-        if !is_durable && !same.unwrap_or_else(is_new) {
+        if !is_durable && !is_same_boot.unwrap_or_else(is_new) {
             tracing::info!(
                 name: "the_machine_was_started_anew_since_the_view_was_written",
                 "rebuilding a database that is not known to be intact after the reboot"
@@ -91,7 +91,7 @@ pub trait OnDisk: Store + Sized {
             sync_parent(folder).map_err(failed)?;
         }
 
-        match fs::remove_file(suspect_mark(folder)) {
+        match fs::remove_file(suspect_marker_path(folder)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 return Err(failed(error));
             }
@@ -113,8 +113,8 @@ pub trait OnDisk: Store + Sized {
 }
 
 /// Returns a directory's inode number and creation time, which a copy does not share.
-fn directory_id(folder: &Path) -> Result<Vec<u8>, StoreError> {
-    let metadata = fs::metadata(folder).map_err(|error| StoreError(error.to_string()))?;
+fn directory_id(directory: &Path) -> Result<Vec<u8>, StoreError> {
+    let metadata = fs::metadata(directory).map_err(|error| StoreError(error.to_string()))?;
     let created = metadata
         .created()
         .ok()
@@ -128,37 +128,37 @@ fn directory_id(folder: &Path) -> Result<Vec<u8>, StoreError> {
 }
 
 /// Records the current boot and the view's directory.
-pub(super) fn mark_origin(store: &impl OnDisk, folder: &Path) -> Result<(), StoreError> {
+pub(super) fn mark_origin(store: &impl OnDisk, directory: &Path) -> Result<(), StoreError> {
     store.apply(&Changes::from([(
         DIRECTORY_KEY.to_vec(),
-        Some(directory_id(folder)?),
+        Some(directory_id(directory)?),
     )]))?;
     store.mark_boot(&boot_id())
 }
 
-fn sync_parent(folder: &Path) -> std::io::Result<()> {
-    std::path::absolute(folder)?
+fn sync_parent(directory: &Path) -> std::io::Result<()> {
+    std::path::absolute(directory)?
         .parent()
         .map_or(Ok(()), |parent| fs::File::open(parent)?.sync_all())
 }
 
 /// Returns the path of the suspect marker. It lies next to the view's directory, which belongs to the engine.
-pub(super) fn suspect_mark(folder: &Path) -> PathBuf {
-    folder.with_extension("suspect")
+pub(super) fn suspect_marker_path(directory: &Path) -> PathBuf {
+    directory.with_extension("suspect")
 }
 
 /// Failure state and suspect marker of one view, shared by its active and replacement trees.
 #[derive(Clone)]
-pub(super) struct Trust {
-    folder: PathBuf,
+pub(super) struct ViewTrust {
+    directory: PathBuf,
     /// The first error or panic.
     failed: Arc<OnceLock<StoreError>>,
 }
 
-impl Trust {
-    pub(super) fn new(folder: &Path) -> Self {
+impl ViewTrust {
+    pub(super) fn new(directory: &Path) -> Self {
         Self {
-            folder: folder.to_path_buf(),
+            directory: directory.to_path_buf(),
             failed: Arc::default(),
         }
     }
@@ -170,7 +170,7 @@ impl Trust {
         what: &str,
         step: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, StoreError> {
-        catching(what, step).inspect_err(|error| {
+        catch_engine_failure(what, step).inspect_err(|error| {
             if self.failed.set(error.clone()).is_ok() {
                 tracing::error!(
                     name: "a_view_failed_it_is_built_anew_at_the_next_start",
@@ -188,8 +188,8 @@ impl Trust {
 
     /// Durably creates the suspect marker, so that the next start rebuilds the view.
     pub(super) fn distrust(&self) {
-        if let Err(error) =
-            fs::write(suspect_mark(&self.folder), b"").and_then(|()| sync_parent(&self.folder))
+        if let Err(error) = fs::write(suspect_marker_path(&self.directory), b"")
+            .and_then(|()| sync_parent(&self.directory))
         {
             tracing::error!(
                 name: "a_view_could_not_be_marked_remove_its_folder_before_the_next_start",
@@ -201,8 +201,8 @@ impl Trust {
 
     /// Durably removes the suspect marker.
     pub(super) fn trust(&self) {
-        if let Err(error) =
-            fs::remove_file(suspect_mark(&self.folder)).and_then(|()| sync_parent(&self.folder))
+        if let Err(error) = fs::remove_file(suspect_marker_path(&self.directory))
+            .and_then(|()| sync_parent(&self.directory))
             && error.kind() != std::io::ErrorKind::NotFound
         {
             tracing::warn!(
@@ -231,7 +231,7 @@ impl Trust {
 }
 
 /// Runs `step`, converting the engine's errors and panics into a `StoreError`.
-pub(super) fn catching<T, E: std::fmt::Display>(
+pub(super) fn catch_engine_failure<T, E: std::fmt::Display>(
     what: &str,
     step: impl FnOnce() -> Result<T, E>,
 ) -> Result<T, StoreError> {

@@ -1,9 +1,9 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::*;
-use crate::certificate::FORMER_FILE;
+use crate::certificate::PREVIOUS_CERT_FILE;
 use crate::issuer::write_chain;
-use crate::testing::{DAY, HOUR, LIFE, TestCluster};
+use crate::testing::{CERTIFICATE_LIFETIME, DAY, HOUR, TestCluster};
 
 const SKEW_MS: u64 = 3_600_000;
 
@@ -26,7 +26,7 @@ fn peer() -> Peer {
 }
 
 #[test]
-fn a_certificate_is_due_after_two_thirds_and_when_it_lies_ahead() {
+fn renewal_is_due_at_two_thirds_or_if_not_yet_valid() {
     let peer = peer();
     let hours = |n: u64| n * SKEW_MS;
 
@@ -50,10 +50,10 @@ fn a_certificate_is_due_after_two_thirds_and_when_it_lies_ahead() {
 }
 
 #[test]
-fn certificates_begin_before_they_are_issued() {
-    let place = TestCluster::new();
+fn validity_starts_before_time_of_issue() {
+    let cluster = TestCluster::new();
     let now = SystemTime::now();
-    let identity = Identity::load(&place.issue(Role::Data, "data-1", now)).unwrap();
+    let identity = Identity::load(&cluster.issue(Role::Data, "data-1", now)).unwrap();
 
     let seconds = |n: u64| n / 1000 * 1000;
     let Peer {
@@ -64,7 +64,7 @@ fn certificates_begin_before_they_are_issued() {
     } = *identity.peer();
     assert_eq!(issued_ms, ms(now));
     assert_eq!(begins_ms, seconds(ms(now - HOUR)));
-    assert_eq!(expires_ms, seconds(ms(now + LIFE)));
+    assert_eq!(expires_ms, seconds(ms(now + CERTIFICATE_LIFETIME)));
 
     // Clocks may differ by an hour.
     assert!(!identity.peer().is_ahead(ms(now - HOUR)));
@@ -73,22 +73,36 @@ fn certificates_begin_before_they_are_issued() {
 
 /// Creates an identity directory whose current and previous certificates share a key and were issued at
 /// `newest` and `former`.
-fn two(place: &TestCluster, newest: SystemTime, former: SystemTime) -> std::path::PathBuf {
-    let folder = place.issue(Role::Data, "data-1", newest);
-    let key = Identity::load(&folder).unwrap().key_pair().unwrap();
+fn issue_current_and_previous(
+    cluster: &TestCluster,
+    newest: SystemTime,
+    former: SystemTime,
+) -> std::path::PathBuf {
+    let directory = cluster.issue(Role::Data, "data-1", newest);
+    let key = Identity::load(&directory).unwrap().key_pair().unwrap();
     let csr = crate::join::certificate_request(&key).unwrap();
     let subject = crate::testing::subject(Role::Data, "data-1");
-    let issued = place.issuer().answer_at(&csr, &subject, former).unwrap();
-    write_chain(&folder, FORMER_FILE, &[&issued.certificate, &issued.issuer]).unwrap();
-    folder
+    let issued = cluster.issuer().answer_at(&csr, &subject, former).unwrap();
+    write_chain(
+        &directory,
+        PREVIOUS_CERT_FILE,
+        &[&issued.certificate, &issued.issuer],
+    )
+    .unwrap();
+    directory
 }
 
 #[test]
-fn the_former_certificate_stands_in_while_the_newest_is_not_valid() {
-    let place = TestCluster::new();
+fn load_falls_back_to_previous_certificate() {
+    let cluster = TestCluster::new();
     let now = SystemTime::now();
-    let folder = two(&place, now, now - 20 * DAY);
-    let issued = |at: SystemTime| Identity::load_at(&folder, ms(at)).unwrap().peer().issued_ms;
+    let directory = issue_current_and_previous(&cluster, now, now - 20 * DAY);
+    let issued = |at: SystemTime| {
+        Identity::load_at(&directory, ms(at))
+            .unwrap()
+            .peer()
+            .issued_ms
+    };
 
     // In order: newest not valid yet, both valid, previous expired, both expired, neither valid yet.
     assert_eq!(issued(now - 2 * HOUR), ms(now - 20 * DAY));
@@ -99,21 +113,28 @@ fn the_former_certificate_stands_in_while_the_newest_is_not_valid() {
 }
 
 #[test]
-fn a_former_certificate_of_another_key_does_not_count() {
-    let place = TestCluster::new();
+fn previous_certificate_of_other_key_is_ignored() {
+    let cluster = TestCluster::new();
     let now = SystemTime::now();
-    let folder = two(&place, now, now - 20 * DAY);
-    let stranger = TestCluster::new();
-    let other = two(&stranger, now, now - 20 * DAY);
-    std::fs::copy(other.join(FORMER_FILE), folder.join(FORMER_FILE)).unwrap();
+    let directory = issue_current_and_previous(&cluster, now, now - 20 * DAY);
+    let other_cluster = TestCluster::new();
+    let other = issue_current_and_previous(&other_cluster, now, now - 20 * DAY);
+    std::fs::copy(
+        other.join(PREVIOUS_CERT_FILE),
+        directory.join(PREVIOUS_CERT_FILE),
+    )
+    .unwrap();
 
     let early = ms(now - 2 * HOUR);
     assert_eq!(
-        Identity::load_at(&folder, early).unwrap().peer().issued_ms,
+        Identity::load_at(&directory, early)
+            .unwrap()
+            .peer()
+            .issued_ms,
         ms(now)
     );
 
     // Issuing a new identity into the directory removes the previous certificate.
-    place.issue(Role::Data, "data-1", now);
-    assert!(!folder.join(FORMER_FILE).exists());
+    cluster.issue(Role::Data, "data-1", now);
+    assert!(!directory.join(PREVIOUS_CERT_FILE).exists());
 }

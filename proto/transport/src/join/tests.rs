@@ -7,22 +7,25 @@ use super::*;
 use crate::testing::{HOUR, TestCluster, loopback, subject};
 
 /// A join handler that delegates to a closure.
-struct Enrollment(Box<dyn Fn(JoinRequest) -> JoinReply + Send + Sync>);
+struct ClosureHandler(Box<dyn Fn(JoinRequest) -> JoinReply + Send + Sync>);
 
-impl JoinHandler for Enrollment {
+impl JoinHandler for ClosureHandler {
     async fn join(&self, request: JoinRequest) -> JoinReply {
         (self.0)(request)
     }
 }
 
 /// Serves join requests until the test's runtime shuts down.
-fn open(
+fn spawn_join_server(
     identity: &Identity,
-    door: impl Fn(JoinRequest) -> JoinReply + Send + Sync + 'static,
+    handler: impl Fn(JoinRequest) -> JoinReply + Send + Sync + 'static,
 ) -> JoinAddress {
     let port = JoinServer::bind(loopback(), identity).unwrap();
     let join = port.0.local_addr().unwrap();
-    tokio::spawn(async move { port.serve(Arc::new(Enrollment(Box::new(door)))).await });
+    tokio::spawn(async move {
+        port.serve(Arc::new(ClosureHandler(Box::new(handler))))
+            .await
+    });
     JoinAddress {
         name: identity.peer().node.clone(),
         address: join.into(),
@@ -41,52 +44,58 @@ fn token(identity: &Identity, metadata: Vec<JoinAddress>) -> JoinToken {
     }
 }
 
-fn no(code: ErrorCode, reason: &str, hint: &str) -> JoinReply {
+fn rejection(code: ErrorCode, reason: &str, hint: &str) -> JoinReply {
     Err(RpcError::new(code, reason).hint(hint))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_joiner_goes_past_every_error() {
-    let place = TestCluster::new();
-    let folder = place.issue(Role::Metadata, "metadata-1", SystemTime::now() + 3 * HOUR);
-    let ahead = Identity::load(&folder).unwrap();
-    let wrong = place.identity(Role::Metadata, "metadata-2");
-    let well = place.identity(Role::Metadata, "metadata-3");
-    let issuer = place.issuer();
+async fn join_tries_next_member_after_any_error() {
+    let cluster = TestCluster::new();
+    let directory = cluster.issue(Role::Metadata, "metadata-1", SystemTime::now() + 3 * HOUR);
+    let ahead = Identity::load(&directory).unwrap();
+    let wrong = cluster.identity(Role::Metadata, "metadata-2");
+    let healthy = cluster.identity(Role::Metadata, "metadata-3");
+    let issuer = cluster.issuer();
     let metadata = vec![
-        open(&ahead, |_| no(ErrorCode::Internal, "it is not asked", "")),
-        open(&wrong, |_| {
-            no(ErrorCode::BadToken, "expired by the clock here", "")
+        spawn_join_server(&ahead, |_| {
+            rejection(ErrorCode::Internal, "it is not asked", "")
         }),
-        open(&well, move |request| {
+        spawn_join_server(&wrong, |_| {
+            rejection(ErrorCode::BadToken, "expired by the clock here", "")
+        }),
+        spawn_join_server(&healthy, move |request| {
             issuer.answer(&request.csr, &subject(Role::Data, "data-1"))
         }),
     ];
 
     let name = NodeName::new("data-1").unwrap();
-    let joined = join(&place.folder("joined"), &token(&well, metadata), &name)
-        .await
-        .unwrap();
+    let joined = join(
+        &cluster.directory("joined"),
+        &token(&healthy, metadata),
+        &name,
+    )
+    .await
+    .unwrap();
     assert_eq!(joined.peer().node, name);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_leaders_word_on_a_token_is_final() {
-    let place = TestCluster::new();
-    let identities =
-        ["metadata-1", "metadata-2", "metadata-3"].map(|name| place.identity(Role::Metadata, name));
-    let follows = |_: JoinRequest| no(ErrorCode::NotLeader, "does not lead", "metadata-2");
+async fn leader_rejection_of_token_is_final() {
+    let cluster = TestCluster::new();
+    let identities = ["metadata-1", "metadata-2", "metadata-3"]
+        .map(|name| cluster.identity(Role::Metadata, name));
+    let follows = |_: JoinRequest| rejection(ErrorCode::NotLeader, "does not lead", "metadata-2");
     let metadata = vec![
-        open(&identities[0], follows),
-        open(&identities[1], |_| {
-            no(ErrorCode::BadToken, "the token was used, by data-4", "")
+        spawn_join_server(&identities[0], follows),
+        spawn_join_server(&identities[1], |_| {
+            rejection(ErrorCode::BadToken, "the token was used, by data-4", "")
         }),
-        open(&identities[2], follows),
+        spawn_join_server(&identities[2], follows),
     ];
 
     let name = NodeName::new("data-1").unwrap();
     let refused = join(
-        &place.folder("refused"),
+        &cluster.directory("refused"),
         &token(&identities[0], metadata),
         &name,
     )
@@ -103,16 +112,23 @@ async fn the_leaders_word_on_a_token_is_final() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forwarded_rejection_is_final_while_another_member_fails() {
-    let place = TestCluster::new();
-    let follower = place.identity(Role::Metadata, "metadata-1");
-    let isolated = place.identity(Role::Metadata, "metadata-2");
+    let cluster = TestCluster::new();
+    let follower = cluster.identity(Role::Metadata, "metadata-1");
+    let isolated = cluster.identity(Role::Metadata, "metadata-2");
     let metadata = vec![
-        open(&follower, |_| no(ErrorCode::AlreadyExists, "in use", "")),
-        open(&isolated, |_| no(ErrorCode::NoQuorum, "alone", "")),
+        spawn_join_server(&follower, |_| {
+            rejection(ErrorCode::AlreadyExists, "in use", "")
+        }),
+        spawn_join_server(&isolated, |_| rejection(ErrorCode::NoQuorum, "alone", "")),
     ];
 
     let name = NodeName::new("data-1").unwrap();
-    let refused = join(&place.folder("refused"), &token(&follower, metadata), &name).await;
+    let refused = join(
+        &cluster.directory("refused"),
+        &token(&follower, metadata),
+        &name,
+    )
+    .await;
     let JoinError::Refused(error) = refused.unwrap_err() else {
         panic!("another error")
     };
@@ -120,14 +136,14 @@ async fn forwarded_rejection_is_final_while_another_member_fails() {
 }
 
 #[test]
-fn a_joiner_that_gives_up_names_all() {
-    let mut said = MemberErrors::default();
+fn join_timeout_error_lists_all_members() {
+    let mut errors = MemberErrors::default();
     for (member, reason) in ["gone", "late"].into_iter().enumerate() {
         let name = NodeName::new(format!("metadata-{}", member + 1)).unwrap();
-        said.record(&name, RpcError::new(ErrorCode::Unreachable, reason));
+        errors.record(&name, RpcError::new(ErrorCode::Unreachable, reason));
     }
 
-    let error = join_timeout_error(&said);
+    let error = join_timeout_error(&errors);
     assert_eq!(error.code, ErrorCode::Unreachable);
     assert_eq!(
         error.reason,

@@ -14,16 +14,17 @@ use wmall_proto::chunk::MAX_CHUNK_SIZE;
 use wmall_proto::share::Bounds;
 use wmall_tasks::SpawnBoxed;
 
-use super::{Handler, Serving};
+use super::{ConnectionServer, Handler};
 use crate::clock::now_ms;
 use crate::endpoint::Endpoint;
-use crate::holders::{Client, READER_STALL_TIMEOUT, source};
+use crate::holders::{PrincipalBudget, READER_STALL_TIMEOUT, source};
 use crate::identity::Peer;
 use crate::replier::Replier;
 use crate::room::{Reservation, Room};
 use crate::stream::{RecvStream, SendStream};
 use crate::tcp_framing::{
-    Exchange, Linger, SETUP_TIMEOUT, TcpConnection, prepare, receive_greeting, send_greeting,
+    DrainLimits, Exchange, SETUP_TIMEOUT, TcpConnection, prepare_socket, receive_greeting,
+    send_greeting,
 };
 use crate::tls::tcp_peer;
 
@@ -41,7 +42,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// Limits on draining a rejected request. Its body is read to the end, because closing the
 /// connection early could discard the response in transit.
-const LINGER: Linger = Linger {
+const LINGER: DrainLimits = DrainLimits {
     time: READER_STALL_TIMEOUT,
     discarded_bytes: 2 * MAX_CHUNK_SIZE as usize,
 };
@@ -71,7 +72,7 @@ impl Endpoint {
     /// Returns the number of incoming TCP connections, and their limit. Internal and unstable.
     #[doc(hidden)]
     pub fn tcp_connections(&self) -> (u64, u64) {
-        self.holders.tcp_connections()
+        self.budgets.tcp_connections()
     }
 
     async fn listen<H: Handler>(&self, handler: &Arc<H>) -> io::Result<()> {
@@ -90,7 +91,7 @@ impl Endpoint {
 
             while connections.try_join_next().is_some() {}
             if let Ok(handshake) = handshakes.try_take(source(from.ip()), false, 1) {
-                connections.spawn_boxed(self.serving(handler).tcp_connection(
+                connections.spawn_boxed(self.connection_server(handler).serve_tcp_connection(
                     tls.tcp.clone(),
                     socket,
                     handshake,
@@ -100,17 +101,17 @@ impl Endpoint {
     }
 }
 
-impl<H: Handler> Serving<H> {
+impl<H: Handler> ConnectionServer<H> {
     /// Authenticates a TCP connection and serves its calls. A connection that is not admitted is
     /// just closed, and the peer learns the reason over QUIC.
-    async fn tcp_connection(
+    async fn serve_tcp_connection(
         self,
         acceptor: TlsAcceptor,
         socket: TcpStream,
         handshake: Reservation<IpAddr>,
     ) -> Option<()> {
         let accepting = async {
-            let mut connection = acceptor.accept(prepare(socket)?).await?.into();
+            let mut connection = acceptor.accept(prepare_socket(socket)?).await?.into();
             receive_greeting(&mut connection).await.map(|()| connection)
         };
         let connection = tokio::time::timeout(SETUP_TIMEOUT, accepting)
@@ -119,23 +120,23 @@ impl<H: Handler> Serving<H> {
             .ok()?;
 
         let peer = tcp_peer(connection.get_ref().1).filter(|peer| peer.cluster == self.cluster)?;
-        let client = self.holders.client(&peer);
-        let _place = client.connect_tcp().ok()?;
+        let budget = self.budgets.for_peer(&peer);
+        let _reservation = budget.reserve_tcp_connection().ok()?;
         drop(handshake);
 
         let mut revoked = self.revoked.clone();
         tokio::select! {
             biased;
             _ = revoked.wait_for(|list| peer.is_revoked(list)) => None,
-            served = self.tcp_calls(connection, &peer, &client) => served.ok(),
+            served = self.serve_tcp_calls(connection, &peer, &budget) => served.ok(),
         }
     }
 
-    async fn tcp_calls(
+    async fn serve_tcp_calls(
         &self,
         mut connection: TcpConnection,
         peer: &Peer,
-        client: &Client,
+        budget: &PrincipalBudget,
     ) -> io::Result<()> {
         tokio::time::timeout(SETUP_TIMEOUT, send_greeting(&mut connection)).await??;
 
@@ -146,24 +147,24 @@ impl<H: Handler> Serving<H> {
             }
 
             let (exchange, sender, receiver) = Exchange::new();
-            let replier = Replier::new(SendStream::Tcp(sender), client.answers(), true);
-            let call = self.call(peer, client, replier, RecvStream::Tcp(receiver));
-            let moving = async move {
+            let replier = Replier::new(SendStream::Tcp(sender), budget.answers(), true);
+            let call = self.admit_call(peer, budget, replier, RecvStream::Tcp(receiver));
+            let transfer = async move {
                 tokio::select! {
                     moved = exchange.run(&mut connection, LINGER) => moved.map(|()| connection),
-                    () = has_left(client) => Err(io::ErrorKind::ConnectionAborted.into()),
+                    () = wait_for_quic_disconnect(budget) => Err(io::ErrorKind::ConnectionAborted.into()),
                 }
             };
 
             // The call runs to completion even if the peer disconnects.
-            connection = tokio::join!(moving, call).0?;
+            connection = tokio::join!(transfer, call).0?;
         }
     }
 }
 
 /// Returns once a principal has no QUIC connection. TCP alone does not notice a peer that has frozen or lost power.
-async fn has_left(client: &Client) {
-    while client.connections().0 > 0 {
+async fn wait_for_quic_disconnect(budget: &PrincipalBudget) {
+    while budget.connections().0 > 0 {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }

@@ -20,18 +20,18 @@ fn target(member: MetadataAddress) -> Target {
 }
 
 /// Starts a server that responds `Done` to every call.
-fn server(place: &TestCluster) -> Target {
+fn server(cluster: &TestCluster) -> Target {
     target(serve(
-        &place.identity(Role::Metadata, "metadata-1"),
+        &cluster.identity(Role::Metadata, "metadata-1"),
         FixedResponder::new(Ok(Response::Done)),
     ))
 }
 
 #[tokio::test]
-async fn one_holder_s_connections_leave_room_for_others() {
-    let place = TestCluster::new();
-    let server = server(&place);
-    let hoarder = place.identity(Role::Client, "hoarder");
+async fn connection_limit_is_per_principal() {
+    let cluster = TestCluster::new();
+    let server = server(&cluster);
+    let hoarder = cluster.identity(Role::Client, "hoarder");
 
     let mut held = Vec::new();
     let refused = loop {
@@ -52,7 +52,7 @@ async fn one_holder_s_connections_leave_room_for_others() {
         (Role::Admin, "operator"),
         (Role::Metadata, "metadata-2"),
     ] {
-        let endpoint = Endpoint::client(&place.identity(role, name)).unwrap();
+        let endpoint = Endpoint::client(&cluster.identity(role, name)).unwrap();
         endpoint.call(&server, &STATUS, TIMEOUT).await.unwrap();
     }
 
@@ -73,10 +73,10 @@ async fn one_holder_s_connections_leave_room_for_others() {
 
 #[tokio::test]
 async fn declared_header_length_reserves_no_memory() {
-    let place = TestCluster::new();
-    let server = server(&place);
+    let cluster = TestCluster::new();
+    let server = server(&cluster);
     let [byzantine, other] = ["liar", "other"].map(|name| {
-        let identity = place.identity(Role::Client, name);
+        let identity = cluster.identity(Role::Client, name);
         Endpoint::client(&identity).unwrap()
     });
 

@@ -6,14 +6,14 @@ use super::*;
 
 const CONTENT: &str = "precious";
 
-struct Site {
-    net: Net,
+struct FullDeployment {
+    net: ArchivedChain,
     s3: S3,
     /// The ids of the private records.
     records: Vec<String>,
 }
 
-impl Site {
+impl FullDeployment {
     /// Runs a command in the test's directory, with the first merchant's key.
     fn attempt(&self, command: &str) -> Result<String, String> {
         let mut program = Command::new(wmall_tests::binary());
@@ -44,7 +44,7 @@ impl Site {
     fn up() -> Self {
         let options =
             "--data 3 --scheme 3x --scheme rs:2+1 --pgs 16 --merchants 1 --channels 1 --gateway";
-        let net = Net::up(3, &Vec::from_iter(options.split(' ')));
+        let net = ArchivedChain::up(3, &Vec::from_iter(options.split(' ')));
         net.cluster.write("file", CONTENT.as_bytes());
         let mut site = Self {
             s3: S3::of(&net.cluster, "gateway-1"),
@@ -70,7 +70,7 @@ impl Site {
         site
     }
 
-    fn bank(&self) -> String {
+    fn bank_account(&self) -> String {
         self.net
             .cluster
             .json(&["chain", "key", "show", &self.net.cluster.path("bank.key")])["account"]
@@ -96,7 +96,7 @@ impl Site {
     }
 
     fn rebuild(&self, options: &str) {
-        self.net.each("stop", &self.net.members);
+        self.net.each("stop", &self.net.metadata_nodes);
         self.run(&format!(
             "meta rebuild metadata.snap --data data-1={}{options}",
             self.net.cluster.address("data-1")
@@ -113,11 +113,11 @@ impl Site {
             );
         }
 
-        self.net.grow_past(self.net.top());
+        self.net.grow_past(self.net.last_final_height());
         let channel = "--config net/channels/channel-1.toml chain";
         self.run(&format!(
             "{channel} transfer {} 1 --key net/accounts/operator.key",
-            self.bank()
+            self.bank_account()
         ));
 
         self.net.allow_deletion();
@@ -149,7 +149,7 @@ impl Site {
 #[test]
 #[ignore = "test-all"]
 fn every_feature_survives_each_recovery() {
-    let mut site = Site::up();
+    let mut site = FullDeployment::up();
     site.net.cluster.user("admin", "mallory", &[]);
     site.net.back_up_metadata();
     std::fs::copy(
@@ -159,14 +159,14 @@ fn every_feature_survives_each_recovery() {
     .unwrap();
 
     site.run("node revoke mallory");
-    site.run(&format!("private grant invoices {}", site.bank()));
+    site.run(&format!("private grant invoices {}", site.bank_account()));
     site.records
         .push(site.run("private put invoices file --key bank.key"));
     site.run("seal rotate orders");
     let newer = site.run("put file orders/second");
     let read_newer = format!("get {newer} --keys-of orders -O -");
     site.net.grow_past(60);
-    let is_revoked = |site: &Site| {
+    let is_revoked = |site: &FullDeployment| {
         site.attempt("--config mallory/client.toml user ls")
             .is_err_and(|error| error.contains("denied"))
     };
@@ -200,15 +200,15 @@ fn every_feature_survives_each_recovery() {
     site.assert_records_and_chains();
 
     // The one surviving metadata node becomes the only member.
-    site.net.each("stop", &site.net.members);
+    site.net.each("stop", &site.net.metadata_nodes);
     site.run("--config net/nodes/metadata-1/metadata-node.toml meta recover --from-survivor --yes");
-    site.net.members.truncate(1);
+    site.net.metadata_nodes.truncate(1);
     let path = site.net.cluster.node_config("metadata-1");
     let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
     config["members"].as_array_mut().unwrap().truncate(1);
     std::fs::write(path, config.to_string()).unwrap();
 
-    site.net.each("start", &site.net.members);
+    site.net.each("start", &site.net.metadata_nodes);
     site.wait_stable();
     site.review_access();
     site.assert_records_and_chains();
@@ -258,14 +258,14 @@ fn every_feature_survives_each_recovery() {
 
     // All validators are restored from old copies.
     site.net.back_up_validators();
-    site.net.grow_past(site.net.top() + 20);
+    site.net.grow_past(site.net.last_final_height() + 20);
     site.net.roll_back(&VALIDATORS);
     site.net.wait_adopted();
     site.net.wait_finding("CHAIN_STOPPED");
     site.net.resume();
     site.assert_records_and_chains();
 
-    crate::chain::found_a_successor(
+    crate::chain::create_successor_chain(
         &site.net.cluster,
         &site.net.cluster.path("net/accounts/operator.key"),
     );

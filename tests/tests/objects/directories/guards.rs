@@ -78,7 +78,7 @@ fn retention_locks_no_half_written_file() {
 
 #[test]
 #[ignore = "test-all"]
-fn a_growing_file_is_charged_once_and_its_versions_can_be_purged() {
+fn growing_file_is_charged_once_and_can_be_purged() {
     let cluster = cluster();
     let source = cluster.path("source");
     cluster.run(&["bucket", "set", "b", "--max-bytes", "3M"]);
@@ -141,7 +141,7 @@ fn no_command_overwrites_or_removes_a_key() {
 
     let keys = || {
         Tree::from_iter(
-            tree(&home)
+            read_tree(&home)
                 .into_iter()
                 .filter(|(name, _)| name.contains("key")),
         )

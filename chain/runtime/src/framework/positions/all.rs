@@ -1,13 +1,13 @@
 //! Collects the positions of all modules.
 
-use super::{Listing, OpenPositions, Owners};
+use super::{OpenPositions, Owners, PositionCollector};
 use crate::framework::erased::AnyModule;
 use crate::framework::prelude::*;
 use crate::framework::registry::{Modules, Registry};
 
 /// Returns all that an account holds and owes in the modules.
 pub(crate) fn of_account(state: Reader<'_>, owner: AccountId, now_ms: u64) -> Read<OpenPositions> {
-    let mut listing = Listing::new(state, Owners::One(owner), now_ms)?;
+    let mut listing = PositionCollector::new(state, Owners::One(owner), now_ms)?;
     for module in Modules::ALL {
         (module.list_positions)(&mut listing)?;
         if let Some(debt) = (module.debt)(&state, &owner, now_ms)? {
@@ -45,7 +45,7 @@ pub(crate) fn first_uncovered(
     members: &[AccountId],
 ) -> Read<Option<(AccountId, AssetId)>> {
     // Use time 0, so that nothing accrues beyond what the state records.
-    let mut listing = Listing::new(state, Owners::All(members), 0)?;
+    let mut listing = PositionCollector::new(state, Owners::All(members), 0)?;
     for module in Modules::ALL {
         (module.list_positions)(&mut listing)?;
     }

@@ -100,7 +100,7 @@ pub fn faulty(seats: usize) -> usize {
 }
 
 /// Returns the id of WMALL once it is listed.
-pub(crate) fn listed(context: &Context<'_, '_>) -> Outcome<AssetId> {
+pub(crate) fn listed_wmall(context: &Context<'_, '_>) -> Outcome<AssetId> {
     let asset = context
         .get(&WMALL, &())
         .ok_or(crate::equity::Error::NoWmall)?;

@@ -13,7 +13,7 @@ use super::{catalogue, shops};
 use crate::growth::{self, Heading};
 use crate::members::{self, Member};
 use crate::modules::prelude::*;
-use crate::wmall::{BIDS, in_wmall, listed, treasury};
+use crate::wmall::{BIDS, in_wmall, listed_wmall, treasury};
 
 /// The auctions that are open or running, by the term of their target and their start.
 pub(super) const AD_AUCTIONS: Table<Position, Auction> = Table::new(MALL_MODULE, "auctions");
@@ -108,10 +108,10 @@ fn bidding_key(member: u32, auction: u128) -> Position {
     )
 }
 
-fn give_back(context: &mut Context<'_, '_>, bid: &Bid, units: u64) -> Outcome {
+fn refund_bid(context: &mut Context<'_, '_>, bid: &Bid, units: u64) -> Outcome {
     let pot = context.pot(BIDS);
-    pay(context, &pot, &bid.payer, listed(context)?, units)?;
-    growth::book(context, [(bid.merchant, Heading::BidsReturned, units)])
+    pay(context, &pot, &bid.payer, listed_wmall(context)?, units)?;
+    growth::record_movements(context, [(bid.merchant, Heading::BidsReturned, units)])
 }
 
 /// Removes a bid that has left its auction from `BIDDING`, and refunds the units still held for it.
@@ -120,7 +120,7 @@ fn release(context: &mut Context<'_, '_>, at: u128, auction: &Auction, bid: &Bid
         &BIDDING,
         &bidding_key(members::member(context, &bid.merchant)?.id, at),
     );
-    give_back(context, bid, auction.held(bid))
+    refund_bid(context, bid, auction.held(bid))
 }
 
 /// Returns the position and state of the target's auction for the next period. If the auction is
@@ -152,9 +152,9 @@ pub(super) fn bid(
     code: String,
     units: u64,
 ) -> Outcome {
-    let wmall = listed(context)?;
+    let wmall = listed_wmall(context)?;
     let payer = context.sender;
-    let account = shops::trading(context, merchant)?.merchant;
+    let account = shops::load_trading(context, merchant)?.merchant;
     let target = normalised(target, context.protocol()).ok_or_else(|| {
         context.reject(
             Code::OutOfBounds,
@@ -203,7 +203,7 @@ pub(super) fn bid(
 
     let pot = context.pot(BIDS);
     pay(context, &payer, &pot, wmall, units)?;
-    growth::book(context, [(account, Heading::BidsPlaced, units)])?;
+    growth::record_movements(context, [(account, Heading::BidsPlaced, units)])?;
     context.put(&BIDDING, &bidding_key(merchant.id, at), &at);
     context.put(&AD_AUCTIONS, &Position(at), &auction);
     Ok(())
@@ -249,11 +249,11 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
 
     for (bid, price) in auction.bids.iter_mut().zip(prices) {
         bid.price = price;
-        give_back(context, bid, bid.units.saturating_sub(price))?;
+        refund_bid(context, bid, bid.units.saturating_sub(price))?;
         let pot = context.pot(BIDS);
         let income = if auction.is_income { price } else { 0 };
-        pay(context, &pot, &treasury(), listed(context)?, income)?;
-        growth::book(context, [(bid.merchant, Heading::AdvertisingPaid, income)])?;
+        pay(context, &pot, &treasury(), listed_wmall(context)?, income)?;
+        growth::record_movements(context, [(bid.merchant, Heading::AdvertisingPaid, income)])?;
     }
 
     auction.is_decided = true;
@@ -263,7 +263,10 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
 }
 
 /// Returns the running and the open auction of a target, which must be [`normalised`].
-pub(super) fn of_target(state: Reader<'_>, target: &Target) -> Result<Vec<Auction>, StateError> {
+pub(super) fn auctions_of_target(
+    state: Reader<'_>,
+    target: &Target,
+) -> Result<Vec<Auction>, StateError> {
     page(
         state,
         &AD_AUCTIONS,
@@ -274,13 +277,16 @@ pub(super) fn of_target(state: Reader<'_>, target: &Target) -> Result<Vec<Auctio
 
 /// Returns the winning bids of a target's running auction. `target` must be [`normalised`].
 pub(super) fn winners(state: Reader<'_>, target: &Target) -> Result<Vec<Bid>, StateError> {
-    let running = of_target(state, target)?
+    let running = auctions_of_target(state, target)?
         .into_iter()
         .rfind(|auction| auction.is_decided);
     Ok(running.map(|auction| auction.bids).unwrap_or_default())
 }
 
-pub(super) fn of_member(state: Reader<'_>, member: u32) -> Result<Vec<Auction>, StateError> {
+pub(super) fn auctions_of_member(
+    state: Reader<'_>,
+    member: u32,
+) -> Result<Vec<Auction>, StateError> {
     let all = page(state, &BIDDING, positions(member, 0), PAGE)?;
     all.into_iter()
         .filter_map(|at| state.get(&AD_AUCTIONS, &Position(at)).transpose())

@@ -10,7 +10,7 @@ use super::rules::{
 };
 use super::state::{
     Attribute, CATALOGUES, CODES, Details, ITEMS, Item, LAST_PRODUCT, PRODUCTS, Product, Ratings,
-    Stock, listed,
+    Stock, listed_item,
 };
 use super::words::{category_term, words};
 use super::{index, shops};
@@ -20,7 +20,7 @@ use crate::point::MAX_AMOUNT;
 
 const VARIANTS_RULE: &str = "a product has 1 to 32 variants, each with its own SKU";
 
-fn first_flaw<const N: usize>(rules: [(bool, &'static str); N]) -> Result<(), &'static str> {
+fn check_rules<const N: usize>(rules: [(bool, &'static str); N]) -> Result<(), &'static str> {
     rules
         .into_iter()
         .find(|(holds, _)| !holds)
@@ -34,7 +34,7 @@ impl Variant {
     ///
     /// Returns the rule that it breaks.
     pub fn check(&self) -> Result<(), &'static str> {
-        first_flaw([
+        check_rules([
             (
                 is_text(&self.sku, MAX_CODE),
                 "a SKU has 1 to 32 bytes, on one line",
@@ -76,7 +76,7 @@ impl Listing {
         let skus = BTreeSet::from_iter(self.variants.iter().map(|variant| &variant.sku));
 
         self.variants.iter().try_for_each(Variant::check)?;
-        first_flaw([
+        check_rules([
             (
                 is_text(code, MAX_CODE),
                 "a product code has 1 to 32 bytes, on one line",
@@ -135,15 +135,15 @@ fn new_product(
     })
 }
 
-fn list_one(
+fn list_product(
     context: &mut Context<'_, '_>,
     merchant: &Member,
     listing: Listing,
-    count: &mut StockRecord,
+    stock_record: &mut StockRecord,
 ) -> Outcome {
-    let flaw = listing.check();
+    let validity = listing.check();
     let Listing { details, variants } = listing;
-    flaw.map_err(|rule| {
+    validity.map_err(|rule| {
         context.reject(
             Code::OutOfBounds,
             format!("product {:?}: {rule}", details.code),
@@ -171,7 +171,7 @@ fn list_one(
         let item = Item {
             category,
             return_days,
-            ..listed(context, &key)?
+            ..listed_item(context, &key)?
         };
         context.put(&ITEMS, &key, &item);
     }
@@ -185,8 +185,8 @@ fn list_one(
     } in variants
     {
         let key = (merchant.account, sku);
-        let known = context.get(&ITEMS, &key);
-        match &known {
+        let existing = context.get(&ITEMS, &key);
+        match &existing {
             Some(Item {
                 is_listed: true,
                 product: other,
@@ -200,7 +200,7 @@ fn list_one(
             _ => product.skus.push(key.1.clone()),
         }
 
-        let Some(price) = price.or(known
+        let Some(price) = price.or(existing
             .as_ref()
             .filter(|item| item.is_listed)
             .map(|item| item.price))
@@ -213,9 +213,9 @@ fn list_one(
                 .into());
         };
 
-        let mut stock = known.map_or(Stock::default(), |item| item.stock);
+        let mut stock = existing.map_or(Stock::default(), |item| item.stock);
         if let Some(quantity) = on_hand {
-            count.lines.push(RecordedUnits {
+            stock_record.lines.push(RecordedUnits {
                 sku: key.1.clone(),
                 quantity,
                 before: stock.on_hand(),
@@ -246,22 +246,22 @@ pub(super) fn list(
     merchant: &Member,
     products: Vec<Listing>,
 ) -> Outcome {
-    shops::trading(context, merchant)?;
+    shops::load_trading(context, merchant)?;
     require(
         context,
         (1..=MAX_LISTINGS).contains(&products.len()),
         "an action lists 1 to 64 products",
     )?;
 
-    let mut count = StockRecord::new(context, "", Movement::Count, "");
+    let mut stock_record = StockRecord::new(context, "", Movement::Count, "");
     products
         .into_iter()
-        .try_for_each(|listing| list_one(context, merchant, listing, &mut count))?;
+        .try_for_each(|listing| list_product(context, merchant, listing, &mut stock_record))?;
 
-    count
+    stock_record
         .lines
         .retain(|line| line.before != u64::from(line.quantity));
-    count.save(context, merchant.id);
+    stock_record.save(context, merchant.id);
     Ok(())
 }
 
@@ -282,7 +282,7 @@ pub(super) fn delist(
     {
         let item = Item {
             is_listed: false,
-            ..listed(context, &key)?
+            ..listed_item(context, &key)?
         };
         let mut product = product(context, item.product)?;
         product.skus.retain(|sku| *sku != key.1);

@@ -124,7 +124,7 @@ impl Charges {
 }
 
 /// The inputs to the price of an order.
-pub(super) struct Basket {
+pub(super) struct Cart {
     /// Each SKU with its quantity and, if it is listed, its pricing.
     lines: Vec<(String, u32, Option<Pricing>)>,
     methods: Vec<DeliveryMethod>,
@@ -132,9 +132,9 @@ pub(super) struct Basket {
     choices: Choices,
 }
 
-impl Basket {
+impl Cart {
     pub(super) fn read(
-        state: &impl Source,
+        state: &impl StateSource,
         merchant: AccountId,
         lines: impl IntoIterator<Item = (String, u32)>,
         choices: Choices,
@@ -152,7 +152,7 @@ impl Basket {
                 .entry(&POLICIES, &merchant)?
                 .unwrap_or_default()
                 .methods,
-            coupon: promotions::find(state, shop, &choices.coupon)?,
+            coupon: promotions::find_coupon(state, shop, &choices.coupon)?,
             choices,
         })
     }
@@ -160,7 +160,7 @@ impl Basket {
     /// Returns the charges at a time, and the pricing of each line.
     pub(super) fn price(self, at_ms: u64) -> Outcome<(Charges, Vec<Pricing>)> {
         let mut charges = Charges::default();
-        let mut all = Vec::new();
+        let mut pricings = Vec::new();
         for (sku, quantity, pricing) in &self.lines {
             let pricing = pricing.ok_or_else(|| not_for_sale(sku))?;
             let value = pricing
@@ -168,7 +168,7 @@ impl Basket {
                 .checked_mul((*quantity).into())
                 .ok_or(Code::Overflow)?;
             charges.goods = add(charges.goods, value)?;
-            all.push(pricing);
+            pricings.push(pricing);
         }
 
         if !self.choices.coupon.is_empty() {
@@ -184,7 +184,7 @@ impl Basket {
             .find(|method| name.is_empty() || method.name == name)
         {
             None if !name.is_empty() => return Err(Error::UnknownMethod { name }.into()),
-            _ if all.iter().all(|pricing| pricing.is_service) => {
+            _ if pricings.iter().all(|pricing| pricing.is_service) => {
                 charges.fulfilment = Fulfilment::Service
             }
             Some(method) => {
@@ -205,7 +205,7 @@ impl Basket {
 
         // `Charges::total` saturates, so check for overflow here.
         add(charges.goods, charges.delivery_fee)?;
-        Ok((charges, all))
+        Ok((charges, pricings))
     }
 }
 
@@ -224,7 +224,7 @@ pub enum OrderQuote {
     },
 }
 
-impl Basket {
+impl Cart {
     pub(super) fn quote(self, at_ms: u64) -> OrderQuote {
         match self.price(at_ms) {
             Ok((charges, _)) => OrderQuote::Charges(charges),

@@ -95,7 +95,7 @@ fn describe_purchase(purchase: &Purchase) -> Description {
     .reference(&purchase.reference)
 }
 
-fn place(location: &String) -> Part {
+fn describe_location(location: &String) -> Part {
     if location.is_empty() {
         message!("the main stock").into()
     } else {
@@ -113,7 +113,7 @@ fn describe_movement(location: Part, movement: &Movement, goods: Part) -> Descri
                 "[Move|Moved] {goods} from {location} to {to}",
                 goods,
                 location,
-                to = place(to)
+                to = describe_location(to)
             )
         }
     }
@@ -143,7 +143,7 @@ fn describe_policy(policy: &Policy) -> Description {
     description
 }
 
-fn start(from_ms: u64) -> Part {
+fn describe_start(from_ms: u64) -> Part {
     if from_ms == 0 {
         message!("now").into()
     } else {
@@ -151,7 +151,7 @@ fn start(from_ms: u64) -> Part {
     }
 }
 
-fn markdown(Markdown { sku, sale }: &Markdown) -> Message {
+fn describe_markdown(Markdown { sku, sale }: &Markdown) -> Message {
     let Some(SalePrice {
         price,
         from_ms,
@@ -164,7 +164,7 @@ fn markdown(Markdown { sku, sale }: &Markdown) -> Message {
         "{sku} to {price} from {from} until {until}",
         sku,
         price = in_point(&price),
-        from = start(from_ms),
+        from = describe_start(from_ms),
         until = Time(until_ms)
     )
 }
@@ -174,7 +174,7 @@ fn describe_coupon(coupon: &Coupon) -> Description {
         "[Issue|Issued] the coupon {code} for {discount} off, from {from} until {until}",
         code = &coupon.code,
         discount = coupon.discount,
-        from = start(coupon.from_ms),
+        from = describe_start(coupon.from_ms),
         until = Time(coupon.until_ms)
     );
     description.notes.extend(
@@ -234,7 +234,7 @@ impl Action for Act {
                 markdowns,
             } => say!(
                 "Set the prices of {skus}",
-                skus = first_few(markdowns.iter().map(markdown))
+                skus = first_few(markdowns.iter().map(describe_markdown))
             )
             .note("shop", merchant),
             Self::SetServices {
@@ -262,7 +262,7 @@ impl Action for Act {
                 movement,
                 lines,
                 reference,
-            } => describe_movement(place(location), movement, goods(lines))
+            } => describe_movement(describe_location(location), movement, goods(lines))
                 .note("shop", merchant)
                 .reference(reference),
             Self::Block {

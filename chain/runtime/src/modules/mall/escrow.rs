@@ -7,10 +7,10 @@
 use super::action::{Due, Event, NAME};
 use super::charges::Charges;
 use super::error::Error;
-use super::inventory::Bin;
+use super::inventory::StockBin;
 use super::order::{
-    BOUGHT, Change, DISPUTED, HANDLING, Handling, LINES, Line, OPEN, ORDERS, Order, OrderState,
-    Payout, SALES, of_sale, of_shop,
+    BOUGHT, Change, DISPUTED, HANDLING, LINES, Line, OPEN, ORDERS, Order, OrderHandling,
+    OrderState, Payout, SALES, sale_position, shop_order_position,
 };
 use super::state::{ITEMS, Stock};
 use super::{promotions, providers, reports, trust};
@@ -32,11 +32,11 @@ pub(super) struct Escrow<'c, 'a, 'b> {
     pub(super) lines: Vec<Line>,
     pub(super) merchant: Member,
     pub(super) charges: Charges,
-    pub(super) handling: Handling,
+    pub(super) handling: OrderHandling,
 }
 
 /// Moves units between two of a stock's counts.
-pub(super) fn shift(from: &mut u64, to: &mut u64, units: u32) {
+pub(super) fn move_units(from: &mut u64, to: &mut u64, units: u32) {
     *from = from.saturating_sub(units.into());
     *to = to.saturating_add(units.into());
 }
@@ -50,7 +50,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         let at = Position(id.into());
         let order = context.get(&ORDERS, &at);
         // The lines can be large, so from protocol 4 on they are read only after the authorisation.
-        let early = if !context.is_active(Rule::LateOrderLines) {
+        let early_lines = if !context.is_active(Rule::LateOrderLines) {
             context.get(&LINES, &at)
         } else {
             None
@@ -59,9 +59,9 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         let merchant = members::member(context, &order.merchant)?;
 
         let mut charges = Charges::plain(&order);
-        let mut handling = Handling::default();
+        let mut handling = OrderHandling::default();
         if context.is_active(Rule::ShopPolicies) {
-            charges = trust::adopt(context, merchant.id, &order);
+            charges = trust::ensure_order_recorded(context, merchant.id, &order);
             handling = context.get(&HANDLING, &at).unwrap_or_default();
         }
 
@@ -74,7 +74,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             handling,
         };
         authorize(&mut this)?;
-        this.lines = early
+        this.lines = early_lines
             .or_else(|| this.context.get(&LINES, &at))
             .unwrap_or_default();
         Ok(this)
@@ -126,7 +126,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
                     .0
             }
             None => {
-                context.delete(&OPEN, &of_shop(merchant.id, order.id));
+                context.delete(&OPEN, &shop_order_position(merchant.id, order.id));
                 super::prune::schedule(context, order.id);
             }
         }
@@ -139,7 +139,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             note,
         });
         if deadline_ms.is_none() && context.is_active(Rule::Customers) {
-            trust::finished(context, merchant.id, order);
+            trust::record_finished_order(context, merchant.id, order);
         }
 
         emit(
@@ -153,13 +153,18 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
     }
 
     /// Enters an open state, with the timeout that the parameter `length` sets.
-    pub(super) fn wait(&mut self, state: OrderState, length: &ModuleParameter, note: String) {
-        self.enter(state, Some(after(self.context, length)), note);
+    pub(super) fn enter_with_timeout(
+        &mut self,
+        state: OrderState,
+        length: &ModuleParameter,
+        note: String,
+    ) {
+        self.enter(state, Some(deadline_after(self.context, length)), note);
     }
 
     /// Gives the current state a new deadline, after its timer has run.
-    pub(super) fn extend(&mut self, length: &ModuleParameter) {
-        let at_ms = after(self.context, length);
+    pub(super) fn extend_deadline(&mut self, length: &ModuleParameter) {
+        let at_ms = deadline_after(self.context, length);
         let timer = self
             .context
             .schedule_cancellable(Time(at_ms), encode(&Due::Order(self.order.id)));
@@ -194,7 +199,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             .filter(|(_, line)| units(line) > 0)
         {
             let variant = &(self.order.merchant, line.sku.clone());
-            let bin = Bin {
+            let bin = StockBin {
                 variant,
                 location: self.handling.location(at, &self.charges.location),
             };
@@ -245,7 +250,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
     /// Finishes an order that was not shipped.
     pub(super) fn abandon(&mut self, state: OrderState, note: String) -> Outcome {
         self.move_stock(Line::kept, |stock, units| {
-            shift(&mut stock.reserved, &mut stock.available, units)
+            move_units(&mut stock.reserved, &mut stock.available, units)
         })?;
         self.release_limits(Line::kept);
 
@@ -321,9 +326,9 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             refunded,
             ..
         } = self.order.clone();
-        let of_goods = kept.saturating_sub(self.charges.delivery_fee);
+        let paid_for_goods = kept.saturating_sub(self.charges.delivery_fee);
         let fee = portion(kept, self.order.fee_bps.into(), BPS);
-        let commission = portion(of_goods, self.order.referral_bps.into(), BPS);
+        let commission = portion(paid_for_goods, self.order.referral_bps.into(), BPS);
         let proceeds = kept.saturating_sub(fee).saturating_sub(commission);
 
         let escrow = self.context.pot(ESCROW);
@@ -331,16 +336,16 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         pay(self.context, &escrow, &merchant, point, proceeds)?;
 
         let (second, bps) = self.handling.second_level.unwrap_or((merchant, 0));
-        let of_second = portion(commission, bps.into(), BPS);
+        let second_commission = portion(commission, bps.into(), BPS);
         for (to, units) in [
             (
                 referrer.unwrap_or(merchant),
-                commission.saturating_sub(of_second),
+                commission.saturating_sub(second_commission),
             ),
-            (second, of_second),
+            (second, second_commission),
         ] {
             pay(self.context, &escrow, &to, point, units)?;
-            growth::book(self.context, [(to, Heading::Commissions, units)])?;
+            growth::record_movements(self.context, [(to, Heading::Commissions, units)])?;
         }
 
         pay_income(self.context, &escrow, Some(merchant), fee)?;
@@ -349,7 +354,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             proceeds,
             fee,
             commission,
-            points: self.award(of_goods)?,
+            points: self.award(paid_for_goods)?,
         });
 
         record_sale(
@@ -365,14 +370,14 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         )?;
         self.context.put(
             &SALES,
-            &of_sale(self.merchant.id, self.context.time.0, id),
+            &sale_position(self.merchant.id, self.context.time.0, id),
             &id,
         );
 
         if kept > 0 {
-            reports::count(self.context, &self.order.buyer, &self.lines, &self.charges);
+            reports::count_order(self.context, &self.order.buyer, &self.lines, &self.charges);
             if self.context.is_active(Rule::DataProviders) {
-                providers::closed(self.context, &merchant, id, self.order.buyer);
+                providers::schedule_tally(self.context, &merchant, id, self.order.buyer);
             }
         }
 

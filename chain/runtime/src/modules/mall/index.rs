@@ -19,7 +19,7 @@ pub(super) const BY_SIZE: Table<Position, u64> = Table::new(MALL_MODULE, "catego
 /// Maximum number of a product's words that are indexed.
 const MAX_WORDS: usize = 24;
 /// Number of entries that one scheduled action deletes.
-const DROPPED: usize = 1024;
+const DROP_BATCH_SIZE: usize = 1024;
 
 /// A category of the storefront.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -72,7 +72,7 @@ fn keys(product: &Product) -> BTreeSet<u128> {
 }
 
 /// Adds `change` to the number of products in a category.
-fn count(context: &mut Context<'_, '_>, name: &str, change: i32) {
+fn adjust_category_size(context: &mut Context<'_, '_>, name: &str, change: i32) {
     let term = category_term(name);
     let at = Position(term.into());
     let by_size = |products: u32| Position(key((!products).into(), term));
@@ -114,16 +114,16 @@ pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
         .for_each(|key| context.put(&INDEX, &Position(*key), &()));
 
     for (product, change) in listed.into_iter().zip([-1, 1]) {
-        product.inspect(|product| count(context, &product.details.category, change));
+        product.inspect(|product| adjust_category_size(context, &product.details.category, change));
     }
     context.put(&PRODUCTS, &at, product);
 }
 
 /// Deletes one batch of index entries, and schedules another batch if more may remain.
-pub(super) fn drop_part(context: &mut Context<'_, '_>) {
-    let part = context.scan(&INDEX, 0..=u128::MAX, DROPPED);
+pub(super) fn drop_batch(context: &mut Context<'_, '_>) {
+    let part = context.scan(&INDEX, 0..=u128::MAX, DROP_BATCH_SIZE);
     part.iter().for_each(|(at, ())| context.delete(&INDEX, at));
-    if part.len() == DROPPED {
+    if part.len() == DROP_BATCH_SIZE {
         context.schedule(context.time, encode(&Due::DropIndex));
     }
 }

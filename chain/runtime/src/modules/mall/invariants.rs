@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::charges::{CHARGES, Charges};
 use super::index;
-use super::inventory::Bin;
+use super::inventory::StockBin;
 use super::order::{HANDLING, LINES, OPEN, ORDERS, Order};
 use super::state::{ITEMS, PRODUCTS, Stock};
 
@@ -20,7 +20,7 @@ fn is_settled(order: &Order) -> bool {
         && (order.deadline_ms.is_some() || paid == u128::from(order.kept()))
 }
 
-pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
+pub(super) fn first_violation(state: Reader<'_>) -> Result<Option<String>, StateError> {
     let products = all(state, &PRODUCTS)?;
     let listed = products.iter().flat_map(|product| {
         product
@@ -68,7 +68,7 @@ pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
     }
 
     for ((key, location), ordered) in reserved {
-        let bin = Bin {
+        let bin = StockBin {
             variant: &key,
             location: &location,
         };

@@ -6,28 +6,28 @@ use super::error::Error;
 use super::policy::Policy;
 use super::promotions::check_batch;
 use super::rules::PAGE_SIZE;
-use super::state::{ITEMS, Item, Stock, listed};
+use super::state::{ITEMS, Item, Stock, listed_item};
 use crate::members::Member;
 use crate::modules::prelude::*;
 
-/// The stock at named locations; see [`Bin::key`].
-const LOCAL: Table<(AccountId, String), Stock> = Table::new(MALL_MODULE, "local-stock");
+/// The stock at named locations; see [`StockBin::key`].
+const LOCAL_STOCK: Table<(AccountId, String), Stock> = Table::new(MALL_MODULE, "local-stock");
 /// The named locations that have ever had a shop's stock. That stock stays visible after a location is removed.
-const USED: Table<AccountId, Vec<String>> = Table::new(MALL_MODULE, "used-locations");
-const MAX_USED: usize = 64;
+const USED_LOCATIONS: Table<AccountId, Vec<String>> = Table::new(MALL_MODULE, "used-locations");
+const MAX_USED_LOCATIONS: usize = 64;
 /// Each shop's records, newest first.
 const RECORDS: Table<Position, StockRecord> = Table::new(MALL_MODULE, "stock-records");
 const LAST_RECORD: Table<u32, u64> = Table::new(MALL_MODULE, "last-stock-record");
 /// Number of a shop's records that stay in the state.
-const KEPT: u64 = 1024;
+const RETAINED_RECORDS: u64 = 1024;
 
 /// The stock of one variant at one location.
-pub(super) struct Bin<'a> {
+pub(super) struct StockBin<'a> {
     pub(super) variant: &'a (AccountId, String),
     pub(super) location: &'a str,
 }
 
-impl Bin<'_> {
+impl StockBin<'_> {
     /// Returns the bin's table key. A line break separates SKU and location, which is unambiguous
     /// because a SKU cannot contain one.
     pub(super) fn key(&self) -> (AccountId, String) {
@@ -42,11 +42,11 @@ impl Bin<'_> {
         )
     }
 
-    pub(super) fn get(&self, state: &impl Source, item: &Item) -> Read<Stock> {
+    pub(super) fn get(&self, state: &impl StateSource, item: &Item) -> Read<Stock> {
         Ok(if self.location.is_empty() {
             item.stock
         } else {
-            state.entry(&LOCAL, &self.key())?.unwrap_or_default()
+            state.entry(&LOCAL_STOCK, &self.key())?.unwrap_or_default()
         })
     }
 
@@ -60,7 +60,7 @@ impl Bin<'_> {
                     ..item.clone()
                 },
             ),
-            _ => context.put(&LOCAL, &self.key(), &stock),
+            _ => context.put(&LOCAL_STOCK, &self.key(), &stock),
         }
     }
 
@@ -70,7 +70,7 @@ impl Bin<'_> {
         context: &mut Context<'_, '_>,
         change: StockChange,
     ) -> Outcome<u64> {
-        let item = listed(context, self.variant)?;
+        let item = listed_item(context, self.variant)?;
         let before = self.get(context, &item)?;
         let available = before.available;
 
@@ -127,21 +127,25 @@ pub struct StockRecord {
 }
 
 /// Checks that a location can take stock, and remembers it.
-fn open(context: &mut Context<'_, '_>, merchant: &AccountId, location: &String) -> Outcome {
+fn register_location(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    location: &String,
+) -> Outcome {
     if location.is_empty() {
         return Ok(());
     }
     Policy::of(context, merchant).check_location(location)?;
 
-    let mut used = context.get(&USED, merchant).unwrap_or_default();
+    let mut used = context.get(&USED_LOCATIONS, merchant).unwrap_or_default();
     if !used.contains(location) {
         require(
             context,
-            used.len() < MAX_USED,
+            used.len() < MAX_USED_LOCATIONS,
             "a shop uses at most 64 names for locations; reuse an earlier one",
         )?;
         used.push(location.clone());
-        context.put(&USED, merchant, &used);
+        context.put(&USED_LOCATIONS, merchant, &used);
     }
     Ok(())
 }
@@ -182,7 +186,7 @@ impl StockRecord {
         context.put(&RECORDS, &record_position(shop, self.number), &self);
         context.delete(
             &RECORDS,
-            &record_position(shop, self.number.saturating_sub(KEPT)),
+            &record_position(shop, self.number.saturating_sub(RETAINED_RECORDS)),
         );
     }
 
@@ -199,10 +203,10 @@ impl StockRecord {
             Movement::WriteOff | Movement::MoveTo(_)
                 if !self.location.is_empty()
                     && context
-                        .get(&USED, &shop.account)
+                        .get(&USED_LOCATIONS, &shop.account)
                         .unwrap_or_default()
                         .contains(&self.location) => {}
-            _ => open(context, &shop.account, &self.location)?,
+            _ => register_location(context, &shop.account, &self.location)?,
         }
         if let Movement::MoveTo(location) = &self.movement {
             require(
@@ -210,7 +214,7 @@ impl StockRecord {
                 *location != self.location,
                 "a move needs two different locations",
             )?;
-            open(context, &shop.account, location)?;
+            register_location(context, &shop.account, location)?;
         }
 
         for Units { sku, quantity } in lines.iter().cloned() {
@@ -226,13 +230,13 @@ impl StockRecord {
                 Movement::Count => StockChange::Set(quantity),
                 Movement::WriteOff | Movement::MoveTo(_) => StockChange::Remove(quantity),
             };
-            let before = Bin {
+            let before = StockBin {
                 variant,
                 location: &self.location,
             }
             .change(context, change)?;
             if let Movement::MoveTo(location) = &self.movement {
-                Bin { variant, location }.change(context, StockChange::Add(quantity))?;
+                StockBin { variant, location }.change(context, StockChange::Add(quantity))?;
             }
 
             self.lines.push(RecordedUnits {
@@ -275,7 +279,7 @@ pub(super) fn levels(
     merchant: AccountId,
     skus: Vec<String>,
 ) -> Read<Vec<LocalStock>> {
-    let locations = state.get(&USED, &merchant)?.unwrap_or_default();
+    let locations = state.get(&USED_LOCATIONS, &merchant)?.unwrap_or_default();
     let mut all = Vec::new();
     for variant in skus.into_iter().take(PAGE).map(|sku| (merchant, sku)) {
         let Some(item) = state.get(&ITEMS, &variant)? else {
@@ -283,7 +287,7 @@ pub(super) fn levels(
         };
 
         for location in [&String::new()].into_iter().chain(&locations) {
-            let stock = Bin {
+            let stock = StockBin {
                 variant: &variant,
                 location,
             }

@@ -56,7 +56,7 @@ impl SearchIndex for Reader<'_> {
 fn runs(text: &str) -> Vec<Vec<String>> {
     let folded = String::from_iter(text.nfkc().flat_map(char::to_lowercase));
     folded
-        .split(super::words::splits)
+        .split(super::words::ends_word)
         .map(words)
         .filter(|run| !run.is_empty())
         .collect()
@@ -79,7 +79,10 @@ fn pairs(run: &[String]) -> impl Iterator<Item = Vec<String>> {
         .map(|characters| characters.windows(2).map(<[String]>::concat).collect())
 }
 
-fn filters(category: Option<u64>, merchant: Option<AccountId>) -> impl Iterator<Item = String> {
+fn filter_terms(
+    category: Option<u64>,
+    merchant: Option<AccountId>,
+) -> impl Iterator<Item = String> {
     category
         .map(|term| format!("§c{term}"))
         .into_iter()
@@ -100,7 +103,7 @@ impl Product {
         }
 
         let mut terms = BTreeSet::from([ANY.into()]);
-        terms.extend(filters(
+        terms.extend(filter_terms(
             Some(category_term(&details.category)),
             Some(self.merchant),
         ));
@@ -124,7 +127,7 @@ pub(super) fn clauses(
     category: Option<u64>,
     merchant: Option<AccountId>,
 ) -> Vec<Clause> {
-    let mut all = Vec::from_iter(filters(category, merchant).map(|term| vec![term]));
+    let mut all = Vec::from_iter(filter_terms(category, merchant).map(|term| vec![term]));
     for run in searched_runs(text) {
         for pairs in pairs(&run) {
             all.extend(

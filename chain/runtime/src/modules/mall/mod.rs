@@ -68,16 +68,16 @@ pub use self::storefront::{Offer, OfferedVariant, Results, Search, score};
 pub use self::trust::{Conduct, CreditRating, ShopCustomer};
 use crate::members::{Member, Right, authorize};
 use crate::modules::prelude::*;
-use crate::payments::once;
+use crate::payments::once_per_reference;
 
 /// Returns a merchant that has a shop, if the sender may change its prices.
-fn managed(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
+fn authorize_shop_change(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
     let member = authorize(context, merchant, Right::Finance)?;
     shops::load(context, merchant).map(|_| member)
 }
 
 /// Returns a merchant, if the sender may change its stock.
-fn stocked(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
+fn authorize_stock_change(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
     authorize(context, merchant, Right::Till)
         .or_else(|_| authorize(context, merchant, Right::Finance))
 }
@@ -89,7 +89,7 @@ fn place_once(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choice
         module: MALL_MODULE,
         payload: encode(&(purchase.merchant, &purchase.lines)),
     };
-    once(context, &purchase.reference.clone(), &goods, |context| {
+    once_per_reference(context, &purchase.reference.clone(), &goods, |context| {
         place::place(context, purchase, choices)
     })
 }
@@ -132,8 +132,8 @@ impl Module for Mall {
                 ref sku,
                 change,
                 ref reference,
-            } => once(context, reference, &act.body(), |context| {
-                let shop = stocked(context, &merchant)?;
+            } => once_per_reference(context, reference, &act.body(), |context| {
+                let shop = authorize_stock_change(context, &merchant)?;
 
                 let (movement, quantity) = match change {
                     StockChange::Add(units) => (Movement::Receipt, units),
@@ -152,41 +152,54 @@ impl Module for Mall {
                 ref movement,
                 ref lines,
                 ref reference,
-            } => once(context, reference, &act.body(), |context| {
-                let shop = stocked(context, &merchant)?;
+            } => once_per_reference(context, reference, &act.body(), |context| {
+                let shop = authorize_stock_change(context, &merchant)?;
                 StockRecord::new(context, location, movement.clone(), reference)
                     .apply(context, &shop, lines)
             }),
             Act::Place(purchase) => place_once(context, *purchase, Choices::default()),
             Act::Checkout { purchase, choices } => place_once(context, *purchase, choices),
             Act::SetPolicy { merchant, policy } => {
-                policy.save(context, &managed(context, &merchant)?.account)
+                policy.save(context, &authorize_shop_change(context, &merchant)?.account)
             }
             Act::SetSales {
                 merchant,
                 markdowns,
-            } => promotions::set_sales(context, managed(context, &merchant)?.account, markdowns),
+            } => promotions::set_sales(
+                context,
+                authorize_shop_change(context, &merchant)?.account,
+                markdowns,
+            ),
             Act::SetServices {
                 merchant,
                 skus,
                 is_service,
             } => promotions::set_services(
                 context,
-                managed(context, &merchant)?.account,
+                authorize_shop_change(context, &merchant)?.account,
                 skus,
                 is_service,
             ),
-            Act::SetCoupon { merchant, coupon } => {
-                promotions::set_coupon(context, managed(context, &merchant)?.id, coupon)
-            }
-            Act::EndCoupon { merchant, code } => {
-                promotions::end_coupon(context, managed(context, &merchant)?.id, &code)
-            }
+            Act::SetCoupon { merchant, coupon } => promotions::set_coupon(
+                context,
+                authorize_shop_change(context, &merchant)?.id,
+                coupon,
+            ),
+            Act::EndCoupon { merchant, code } => promotions::end_coupon(
+                context,
+                authorize_shop_change(context, &merchant)?.id,
+                &code,
+            ),
             Act::Block {
                 merchant,
                 buyer,
                 is_blocked,
-            } => trust::block(context, managed(context, &merchant)?.id, buyer, is_blocked),
+            } => trust::block(
+                context,
+                authorize_shop_change(context, &merchant)?.id,
+                buyer,
+                is_blocked,
+            ),
             Act::OfferReports(prices) => providers::offer(context, prices),
             Act::ShareSales { provider } => providers::share_sales(
                 context,
@@ -204,18 +217,22 @@ impl Module for Mall {
                 providers::buy(context, &buyer, &provider, until_ms, detail, limit)
             }
             Act::Refund { order, ref refund } => {
-                once(context, &refund.reference, &act.body(), |context| {
+                once_per_reference(context, &refund.reference, &act.body(), |context| {
                     refunds::refund(context, order, refund)
                 })
             }
             Act::RefundBill {
                 ref bill,
                 ref refund,
-            } => once(context, &refund.reference, &act.body(), |context| {
+            } => once_per_reference(context, &refund.reference, &act.body(), |context| {
                 crate::bills::refund(context, bill, refund)
             }),
             Act::SetRules { merchant, rules } => {
-                context.put(&SHOP_RULES, &managed(context, &merchant)?.account, &rules);
+                context.put(
+                    &SHOP_RULES,
+                    &authorize_shop_change(context, &merchant)?.account,
+                    &rules,
+                );
                 Ok(())
             }
             Act::Update { order, step } => steps::take(context, order, step),
@@ -267,7 +284,7 @@ impl Module for Mall {
                 Ok(())
             }
             Due::DropIndex => {
-                index::drop_part(context);
+                index::drop_batch(context);
                 Ok(())
             }
             Due::Auction(at) => ads::advance(context, at),
@@ -275,7 +292,7 @@ impl Module for Mall {
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        invariants::broken(state)
+        invariants::first_violation(state)
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
@@ -320,7 +337,7 @@ impl Module for Mall {
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         shops::replace_key(
             context,
-            &crate::keys::KeyReplaced::received(caller, request)?,
+            &crate::keys::KeyReplaced::from_request(caller, request)?,
         );
         Ok(())
     }

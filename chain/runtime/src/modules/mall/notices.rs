@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::order::{
-    MAX_NUMBER, OPEN, ORDERS, OrderState, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale,
+    MAX_NUMBER, OPEN, ORDERS, OrderState, PURCHASES, SALES, SHOP_ORDERS, purchase_position,
+    sale_position,
 };
 use crate::modules::prelude::*;
 
@@ -31,14 +32,14 @@ pub(super) fn since(
     let closed = page(
         state,
         &SALES,
-        of_sale(shop, since_ms, 0).0..=of_sale(shop, MAX_NUMBER, MAX_NUMBER).0,
+        sale_position(shop, since_ms, 0).0..=sale_position(shop, MAX_NUMBER, MAX_NUMBER).0,
         64 * PAGE,
     )?;
     let ids = [
         page(
             state,
             &PURCHASES,
-            of_buyer(&account, MAX_NUMBER).0..=of_buyer(&account, 0).0,
+            purchase_position(&account, MAX_NUMBER).0..=purchase_position(&account, 0).0,
             PAGE,
         )?,
         page(state, &SHOP_ORDERS, positions(shop, 0), PAGE)?,

@@ -10,15 +10,15 @@ pub const ORDERS: Table<Position, Order> = Table::new(MALL_MODULE, "orders");
 /// The lines of each order, by its number.
 pub const LINES: Table<Position, Vec<Line>> = Table::new(MALL_MODULE, "lines");
 pub(super) const LAST_ORDER: Table<(), u64> = Table::new(MALL_MODULE, "last-order");
-/// The numbers of each buyer's orders; see [`of_buyer`].
+/// The numbers of each buyer's orders; see [`purchase_position`].
 pub(super) const PURCHASES: Table<Position, u64> = Table::new(MALL_MODULE, "purchases");
-/// The numbers of each shop's orders; see [`of_shop`].
+/// The numbers of each shop's orders; see [`shop_order_position`].
 pub(super) const SHOP_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "shop-orders");
 /// Like `SHOP_ORDERS`, but only the open orders.
 pub(super) const OPEN: Table<Position, u64> = Table::new(MALL_MODULE, "open");
 /// The numbers of the orders that wait for an arbiter, by number.
 pub(super) const DISPUTED: Table<Position, u64> = Table::new(MALL_MODULE, "disputed");
-/// The numbers of each shop's closed and returned orders; see [`of_sale`].
+/// The numbers of each shop's closed and returned orders; see [`sale_position`].
 pub(super) const SALES: Table<Position, u64> = Table::new(MALL_MODULE, "sales");
 /// The units of a limited variant that a buyer has ordered and kept, by merchant, SKU and buyer.
 pub(super) const BOUGHT: Table<(AccountId, String, AccountId), u32> =
@@ -26,11 +26,11 @@ pub(super) const BOUGHT: Table<(AccountId, String, AccountId), u32> =
 
 /// The internal details of each order, by its number. An order with only default values has no
 /// entry.
-pub(super) const HANDLING: Table<Position, Handling> = Table::new(MALL_MODULE, "handling");
+pub(super) const HANDLING: Table<Position, OrderHandling> = Table::new(MALL_MODULE, "handling");
 
 /// Details of an order that only the module needs.
 #[derive(Default, PartialEq, Encode, Decode)]
-pub(super) struct Handling {
+pub(super) struct OrderHandling {
     /// The id under which the order counts towards limits, if that is not the buyer's account.
     pub(super) pseudonym: Option<AccountId>,
     /// The referrer's own referrer, with its share of the commission in basis points.
@@ -39,13 +39,13 @@ pub(super) struct Handling {
     pub(super) services: Vec<u16>,
 }
 
-impl Handling {
+impl OrderHandling {
     /// Returns the location of a line's stock. A service always uses the main stock.
-    pub(super) fn location<'a>(&self, line: usize, of_order: &'a str) -> &'a str {
+    pub(super) fn location<'a>(&self, line: usize, order_location: &'a str) -> &'a str {
         if self.services.binary_search(&(line as u16)).is_ok() {
             ""
         } else {
-            of_order
+            order_location
         }
     }
 }
@@ -57,15 +57,15 @@ fn newest_first(order: u64) -> u128 {
     MAX_NUMBER.saturating_sub(order).into()
 }
 
-pub(super) fn of_buyer(buyer: &AccountId, order: u64) -> Position {
+pub(super) fn purchase_position(buyer: &AccountId, order: u64) -> Position {
     Position(u128::from_be_bytes(buyer.prefix()) >> 48 << 48 | newest_first(order))
 }
 
-pub(super) fn of_shop(member: u32, order: u64) -> Position {
+pub(super) fn shop_order_position(member: u32, order: u64) -> Position {
     position(member, newest_first(order))
 }
 
-pub(super) fn of_sale(member: u32, at_ms: u64, order: u64) -> Position {
+pub(super) fn sale_position(member: u32, at_ms: u64, order: u64) -> Position {
     position(
         member,
         u128::from(at_ms.min(MAX_NUMBER)) << 48 | u128::from(order.min(MAX_NUMBER)),
@@ -210,7 +210,7 @@ impl Order {
 
     /// Describes what happens at the deadline.
     pub fn default_outcome(&self) -> &'static str {
-        let is_of_return = self
+        let follows_return = self
             .history
             .iter()
             .nth_back(1)
@@ -220,7 +220,7 @@ impl Order {
             OrderState::Placed | OrderState::Accepted => "the order expires, and is refunded",
             OrderState::Shipped => "the order counts as received",
             OrderState::Returning => "the return is refunded",
-            OrderState::Disputed if is_of_return => "the return is refunded",
+            OrderState::Disputed if follows_return => "the return is refunded",
             OrderState::Received | OrderState::Disputed => {
                 "the order closes, and the merchant is paid"
             }

@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 
 use super::action::{Conversion, Purchase, Units};
-use super::charges::{Basket, Charges, Choices};
+use super::charges::{Cart, Charges, Choices};
 use super::error::Error;
-use super::escrow::{Escrow, shift};
-use super::inventory::Bin;
+use super::escrow::{Escrow, move_units};
+use super::inventory::StockBin;
 use super::order::{
-    BOUGHT, Delivery, HANDLING, Handling, LAST_ORDER, Line, OPEN, Order, OrderState, PURCHASES,
-    SHOP_ORDERS, of_buyer, of_shop,
+    BOUGHT, Delivery, HANDLING, LAST_ORDER, Line, OPEN, Order, OrderHandling, OrderState,
+    PURCHASES, SHOP_ORDERS, purchase_position, shop_order_position,
 };
 use super::parameters::{ACCEPT, FEE};
 use super::policy::{Policy, ShopRules};
 use super::promotions::{self, Pricing};
 use super::refund_tables::COUPON_MINIMUMS;
 use super::rules::MAX_LINES;
-use super::state::listed;
+use super::state::listed_item;
 use super::{shops, trust};
 use crate::exchange::Market;
 use crate::growth::REFERRERS;
@@ -35,14 +35,15 @@ pub(crate) fn sell_all(context: &mut Context<'_, '_>, sales: Vec<Conversion>) ->
              units,
              limit,
          }| {
-            let proceeds = Market::open(context, &merchant, false)?.take(context, units)?;
+            let proceeds =
+                Market::open(context, &merchant, false)?.sell_without_event(context, units)?;
             proceeds.within_limit(context, proceeds.point >= limit)
         },
     )
 }
 
 /// Sums the units of each SKU.
-pub(super) fn merged(
+pub(super) fn merge_lines(
     context: &mut Context<'_, '_>,
     lines: Vec<Units>,
 ) -> Outcome<BTreeMap<String, u32>> {
@@ -63,15 +64,15 @@ pub(super) fn merged(
 }
 
 /// Reserves the stock for one line of an order, and counts it towards the buyer's limit.
-fn reserve(
+fn reserve_line(
     context: &mut Context<'_, '_>,
-    bin: &Bin<'_>,
+    bin: &StockBin<'_>,
     quantity: u32,
     person: AccountId,
     pricing: Option<&Pricing>,
 ) -> Outcome<Line> {
     let (merchant, sku) = bin.variant;
-    let item = listed(context, bin.variant)?;
+    let item = listed_item(context, bin.variant)?;
     let mut stock = bin.get(context, &item)?;
     if stock.available < quantity.into() {
         return Err(Error::OutOfStock {
@@ -83,8 +84,8 @@ fn reserve(
     }
 
     if let Some(limit) = item.limit {
-        let of_buyer = (*merchant, sku.clone(), person);
-        let before = context.get(&BOUGHT, &of_buyer).unwrap_or(0);
+        let buyer_key = (*merchant, sku.clone(), person);
+        let before = context.get(&BOUGHT, &buyer_key).unwrap_or(0);
         let Some(bought) = before
             .checked_add(quantity)
             .filter(|bought| *bought <= limit)
@@ -96,12 +97,12 @@ fn reserve(
             }
             .into());
         };
-        context.put(&BOUGHT, &of_buyer, &bought);
+        context.put(&BOUGHT, &buyer_key, &bought);
     }
 
     let price = pricing.map_or(item.price, |pricing| pricing.price_at(context.time.0));
     price.checked_mul(quantity.into()).ok_or(Code::Overflow)?;
-    shift(&mut stock.available, &mut stock.reserved, quantity);
+    move_units(&mut stock.available, &mut stock.reserved, quantity);
     bin.put(context, &item, stock);
 
     Ok(Line {
@@ -180,7 +181,7 @@ pub(super) fn place(
     } = purchase;
     let buyer = context.sender;
     let member = members::member(context, &merchant)?;
-    let terms = shops::trading(context, &member)?.terms;
+    let terms = shops::load_trading(context, &member)?.terms;
 
     require(
         context,
@@ -206,7 +207,7 @@ pub(super) fn place(
         .iter()
         .try_for_each(|referrer| context.check_account(referrer))?;
 
-    let wanted = merged(context, lines)?;
+    let wanted = merge_lines(context, lines)?;
     let policy = Policy::of(context, &merchant);
     let person = policy.person(context)?;
     let mut charges = Charges::default();
@@ -214,14 +215,14 @@ pub(super) fn place(
     if context.is_active(Rule::ShopPolicies) {
         trust::check_not_blocked(context, member.id, person)?;
         (charges, pricings) =
-            Basket::read(context, merchant, wanted.clone(), choices)?.price(context.time.0)?;
+            Cart::read(context, merchant, wanted.clone(), choices)?.price(context.time.0)?;
         promotions::count_use(context, member.id, &charges.coupon, person, 1)?;
     }
 
     let second_level = referrer
         .filter(|_| policy.second_level_bps > 0)
         .and_then(|first| context.get(&REFERRERS, &first));
-    let handling = Handling {
+    let handling = OrderHandling {
         pseudonym: (person != buyer).then_some(person),
         second_level: second_level
             .filter(|account| *account != buyer && context.check_account(account).is_ok())
@@ -234,11 +235,11 @@ pub(super) fn place(
     };
 
     let lines = wanted.into_iter().enumerate().map(|(at, (sku, quantity))| {
-        let bin = Bin {
+        let bin = StockBin {
             variant: &(merchant, sku),
             location: handling.location(at, &charges.location),
         };
-        reserve(context, &bin, quantity, person, pricings.get(at))
+        reserve_line(context, &bin, quantity, person, pricings.get(at))
     });
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
 
@@ -254,9 +255,9 @@ pub(super) fn place(
     pay(context, &buyer, &escrow, point(context)?, total)?;
 
     context.put(&LAST_ORDER, &(), &id);
-    context.put(&PURCHASES, &of_buyer(&buyer, id), &id);
-    context.put(&SHOP_ORDERS, &of_shop(member.id, id), &id);
-    context.put(&OPEN, &of_shop(member.id, id), &id);
+    context.put(&PURCHASES, &purchase_position(&buyer, id), &id);
+    context.put(&SHOP_ORDERS, &shop_order_position(member.id, id), &id);
+    context.put(&OPEN, &shop_order_position(member.id, id), &id);
 
     let order = Order {
         id,
@@ -280,10 +281,10 @@ pub(super) fn place(
     };
 
     if context.is_active(Rule::Customers) {
-        trust::placed(context, member.id, &order, &charges, person);
+        trust::record_placed_order(context, member.id, &order, &charges, person);
     }
     if rules.return_voids_coupon
-        && let Some(issued) = promotions::find(context, member.id, &charges.coupon)?
+        && let Some(issued) = promotions::find_coupon(context, member.id, &charges.coupon)?
     {
         context.put(
             &COUPON_MINIMUMS,
@@ -291,7 +292,7 @@ pub(super) fn place(
             &issued.coupon.min_total,
         );
     }
-    if handling != Handling::default() {
+    if handling != OrderHandling::default() {
         context.put(&HANDLING, &Position(id.into()), &handling);
     }
 
@@ -303,7 +304,7 @@ pub(super) fn place(
         charges,
         handling,
     };
-    escrow.wait(OrderState::Placed, &ACCEPT, String::new());
+    escrow.enter_with_timeout(OrderState::Placed, &ACCEPT, String::new());
     escrow.save();
     Ok(())
 }

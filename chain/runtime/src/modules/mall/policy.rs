@@ -83,7 +83,7 @@ pub struct Policy {
     pub second_level_bps: u16,
 }
 
-fn are_names<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> bool {
+fn are_valid_names<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> bool {
     let count = names.len();
     count <= MAX_METHODS
         && BTreeSet::from_iter(names.filter(|name| is_text(name, MAX_NAME))).len() == count
@@ -149,8 +149,8 @@ impl Policy {
     }
 
     pub(super) fn save(&self, context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
-        let are_named = are_names(self.methods.iter().map(|method| &method.name))
-            && are_names(self.locations.iter());
+        let are_named = are_valid_names(self.methods.iter().map(|method| &method.name))
+            && are_valid_names(self.locations.iter());
         let rule =
             "a shop has at most 16 methods and 16 locations, with distinct names of 1 to 64 bytes";
         require(context, are_named, rule)?;

@@ -2,9 +2,9 @@
 
 use super::Mall;
 use super::ads::AD_AUCTIONS;
-use super::order::{MAX_NUMBER, OPEN, PURCHASES, of_buyer};
+use super::order::{MAX_NUMBER, OPEN, PURCHASES, purchase_position};
 use super::{Act, ORDERS, OrderState, SHOPS, Step};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 use crate::point::POINT;
@@ -18,7 +18,7 @@ impl Positions for Mall {
         ModuleAccount::booked(BIDS, "the bids for advertising"),
     ];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
         let Some(point) = state.get(&POINT, &())? else {
             return Ok(());
@@ -36,7 +36,7 @@ impl Positions for Mall {
 }
 
 /// Lists a shop's stake, and the open orders that it secures.
-fn list_shop(listing: &mut Listing<'_>, merchant: AccountId, point: AssetId) -> Read<()> {
+fn list_shop(listing: &mut PositionCollector<'_>, merchant: AccountId, point: AssetId) -> Read<()> {
     let state = listing.state;
     let Some((shop, member)) = state
         .get(&SHOPS, &merchant)?
@@ -51,11 +51,11 @@ fn list_shop(listing: &mut Listing<'_>, merchant: AccountId, point: AssetId) -> 
         None => Vec::new(),
     };
 
-    let is_free = listing.owner().is_some()
+    let can_unstake = listing.owner().is_some()
         && open.is_empty()
         && is_covered(&state, &member, listing.now_ms)?;
     let stake = OpenPosition::new(message!("Stake of the shop"), point, shop.stake)
-        .closed_by(is_free.then(|| Act::Unstake.body()));
+        .closed_by(can_unstake.then(|| Act::Unstake.body()));
     listing.add(merchant, pot(MALL_MODULE, STAKES), stake);
 
     for (_, id) in open {
@@ -72,11 +72,11 @@ fn list_shop(listing: &mut Listing<'_>, merchant: AccountId, point: AssetId) -> 
     Ok(())
 }
 
-fn list_orders(listing: &mut Listing<'_>, point: AssetId) -> Read<()> {
+fn list_orders(listing: &mut PositionCollector<'_>, point: AssetId) -> Read<()> {
     let ids = match listing.owner() {
         Some(buyer) => listing.scan(
             &PURCHASES,
-            of_buyer(&buyer, MAX_NUMBER).0..=of_buyer(&buyer, 0).0,
+            purchase_position(&buyer, MAX_NUMBER).0..=purchase_position(&buyer, 0).0,
         )?,
         None => listing.scan_all(&OPEN)?,
     };
@@ -111,7 +111,7 @@ fn list_orders(listing: &mut Listing<'_>, point: AssetId) -> Read<()> {
     Ok(())
 }
 
-fn list_bids(listing: &mut Listing<'_>, wmall: AssetId) -> Read<()> {
+fn list_bids(listing: &mut PositionCollector<'_>, wmall: AssetId) -> Read<()> {
     for (_, auction) in listing.scan_all(&AD_AUCTIONS)? {
         let due_ms = if auction.is_decided {
             auction.until_ms

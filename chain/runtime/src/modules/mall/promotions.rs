@@ -9,7 +9,8 @@ use crate::modules::prelude::*;
 use crate::point::in_point;
 
 /// The sale price and service flag of each variant, by merchant and SKU.
-pub(super) const EXTRAS: Table<(AccountId, String), Extras> = Table::new(MALL_MODULE, "extras");
+pub(super) const EXTRAS: Table<(AccountId, String), VariantExtras> =
+    Table::new(MALL_MODULE, "extras");
 const COUPONS: Table<Position, IssuedCoupon> = Table::new(MALL_MODULE, "coupons");
 /// How often each buyer has used a coupon, by the coupon's position and the buyer's account or
 /// pseudonym.
@@ -37,7 +38,7 @@ pub struct Markdown {
 }
 
 #[derive(Default, Encode, Decode)]
-pub(super) struct Extras {
+pub(super) struct VariantExtras {
     pub(super) sale: Option<SalePrice>,
     pub(super) is_service: bool,
 }
@@ -57,8 +58,8 @@ pub struct Pricing {
 }
 
 impl Pricing {
-    pub(super) fn of(state: &impl Source, key: &(AccountId, String)) -> Read<Option<Self>> {
-        let Extras { sale, is_service } = state.entry(&EXTRAS, key)?.unwrap_or_default();
+    pub(super) fn of(state: &impl StateSource, key: &(AccountId, String)) -> Read<Option<Self>> {
+        let VariantExtras { sale, is_service } = state.entry(&EXTRAS, key)?.unwrap_or_default();
         let item = state.entry(&ITEMS, key)?.filter(|item| item.is_listed);
         Ok(item.map(|item| Self {
             list_price: item.price,
@@ -96,10 +97,10 @@ pub(super) fn check_batch(context: &mut Context<'_, '_>, count: usize) -> Outcom
 pub(super) fn set_sales(
     context: &mut Context<'_, '_>,
     merchant: AccountId,
-    all: Vec<Markdown>,
+    markdowns: Vec<Markdown>,
 ) -> Outcome {
-    check_batch(context, all.len())?;
-    for Markdown { sku, sale } in all {
+    check_batch(context, markdowns.len())?;
+    for Markdown { sku, sale } in markdowns {
         let key = (merchant, sku);
         let pricing @ Pricing {
             list_price,
@@ -125,7 +126,7 @@ pub(super) fn set_sales(
             )?;
         }
 
-        context.put(&EXTRAS, &key, &Extras { sale, is_service });
+        context.put(&EXTRAS, &key, &VariantExtras { sale, is_service });
     }
     Ok(())
 }
@@ -141,7 +142,7 @@ pub(super) fn set_services(
         let sale = Pricing::of(context, &key)?
             .ok_or(not_for_sale(&key.1))?
             .sale;
-        context.put(&EXTRAS, &key, &Extras { sale, is_service });
+        context.put(&EXTRAS, &key, &VariantExtras { sale, is_service });
     }
     Ok(())
 }
@@ -260,7 +261,11 @@ pub(super) fn end_coupon(context: &mut Context<'_, '_>, shop: u32, code: &str) -
     Ok(())
 }
 
-pub(super) fn find(state: &impl Source, shop: u32, code: &str) -> Read<Option<IssuedCoupon>> {
+pub(super) fn find_coupon(
+    state: &impl StateSource,
+    shop: u32,
+    code: &str,
+) -> Read<Option<IssuedCoupon>> {
     state.entry(&COUPONS, &coupon_position(shop, code))
 }
 
@@ -304,20 +309,20 @@ pub(super) fn count_use(
 
     let at = coupon_position(shop, code);
     let mut issued = context.get(&COUPONS, &at).ok_or(Error::InvalidCoupon)?;
-    let own = context
+    let buyer_uses = context
         .get(&USES, &(at.0, person))
         .unwrap_or(0)
         .saturating_add_signed(change);
     ensure(
-        change < 0 || issued.coupon.per_buyer.is_none_or(|max| own <= max),
+        change < 0 || issued.coupon.per_buyer.is_none_or(|max| buyer_uses <= max),
         Error::CouponUsed,
     )?;
 
     issued.uses = issued.uses.saturating_add_signed(change);
-    if own == 0 {
+    if buyer_uses == 0 {
         context.delete(&USES, &(at.0, person))
     } else {
-        context.put(&USES, &(at.0, person), &own)
+        context.put(&USES, &(at.0, person), &buyer_uses)
     }
     context.put(&COUPONS, &at, &issued);
     Ok(())

@@ -25,7 +25,7 @@ use crate::wmall::pay_income;
 const PROVIDERS: Table<Position, DataProvider> = Table::new(MALL_MODULE, "providers");
 /// The provider of each shop that has opted in.
 pub(super) const SHARING: Table<AccountId, AccountId> = Table::new(MALL_MODULE, "sharing");
-/// Each provider's reporting periods, at the positions that [`edition`] returns.
+/// Each provider's reporting periods, at the positions that [`edition_key`] returns.
 const EDITIONS: Table<Position, Edition> = Table::new(MALL_MODULE, "editions");
 /// The sales of each product, by edition and product id.
 const TALLIES: Table<Position, Turnover> = Table::new(MALL_MODULE, "tallies");
@@ -64,13 +64,13 @@ impl Turnover {
         self.units = self.units.saturating_add(other.units);
         self.sales = self.sales.saturating_add(other.sales);
         for buyer in &other.buyers {
-            if !self.is_group() {
+            if !self.has_enough_buyers() {
                 self.buyers.insert(*buyer);
             }
         }
     }
 
-    fn is_group(&self) -> bool {
+    fn has_enough_buyers(&self) -> bool {
         self.buyers.len() >= MIN_GROUP as usize
     }
 }
@@ -113,11 +113,11 @@ pub struct ReportRow {
 
 /// Returns the position of a provider's period, newest first. The low 32 bits are left free for a
 /// product or member id.
-fn edition(provider: u32, until_ms: u64) -> u128 {
+fn edition_key(provider: u32, until_ms: u64) -> u128 {
     position(provider, u128::from(!until_ms) << 32).0
 }
 
-fn within(edition: u128) -> std::ops::RangeInclusive<u128> {
+fn edition_range(edition: u128) -> std::ops::RangeInclusive<u128> {
     edition..=edition | u128::from(u32::MAX)
 }
 
@@ -138,7 +138,7 @@ pub(super) fn offer(context: &mut Context<'_, '_>, prices: ReportPrices) -> Outc
     Ok(())
 }
 
-fn admitted(state: &impl Source, account: &AccountId) -> Read<Option<Member>> {
+fn active_provider(state: &impl StateSource, account: &AccountId) -> Read<Option<Member>> {
     let Some(member) = state
         .entry(&MEMBERS, account)?
         .filter(|member| member.status == Status::Active)
@@ -152,7 +152,7 @@ fn admitted(state: &impl Source, account: &AccountId) -> Read<Option<Member>> {
 }
 
 fn provider(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
-    admitted(context, account)?.ok_or(Error::NotProvider.into())
+    active_provider(context, account)?.ok_or(Error::NotProvider.into())
 }
 
 pub(super) fn share_sales(
@@ -169,7 +169,7 @@ pub(super) fn share_sales(
 
 /// Schedules the tally of a closing order, if its shop shares its sales. The tally is a separate
 /// action, because a long order needs the work limit of a whole action.
-pub(super) fn closed(
+pub(super) fn schedule_tally(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     order: u64,
@@ -194,10 +194,10 @@ pub(super) fn closed(
 pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, buyer: AccountId) {
     let length_ms = context.parameter(&PROVIDER_PERIOD).saturating_mul(1000);
     let until_ms = period_end(context.time.0, length_ms);
-    let at = edition(provider, until_ms);
+    let at = edition_key(provider, until_ms);
     let mut edition = context.get(&EDITIONS, &Position(at)).unwrap_or_else(|| {
         context.schedule(
-            Time(after(context, &RETENTION)).plus(length_ms),
+            Time(deadline_after(context, &RETENTION)).plus(length_ms),
             encode(&Due::DropEdition(at)),
         );
         Edition {
@@ -255,8 +255,8 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
 
 /// Deletes a part of an expired edition, and schedules the next part.
 pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
-    let tallies = context.scan(&TALLIES, within(at), PAGE);
-    let licences = context.scan(&LICENCES, within(at), PAGE);
+    let tallies = context.scan(&TALLIES, edition_range(at), PAGE);
+    let licences = context.scan(&LICENCES, edition_range(at), PAGE);
 
     context.delete(&EDITIONS, &Position(at));
     tallies
@@ -290,10 +290,10 @@ pub(super) fn buy(
         .get(&PROVIDERS, &Position(id.into()))
         .ok_or(Error::NoReport)?
         .prices;
-    let at = edition(id, until_ms);
+    let at = edition_key(id, until_ms);
     let has_group = context
         .get(&EDITIONS, &Position(at))
-        .is_some_and(|found| found.total.is_group());
+        .is_some_and(|found| found.total.has_enough_buyers());
     ensure(has_group && until_ms <= context.time.0, Error::NoReport)?;
 
     let key = Position(at | u128::from(buyer.id));
@@ -311,7 +311,7 @@ pub(super) fn buy(
     pay(context, &payer, seller, point(context)?, proceeds)?;
     pay_income(context, &payer, None, fee)?;
 
-    growth::book(
+    growth::record_movements(
         context,
         [
             (*seller, Heading::ReportsSold, proceeds),
@@ -321,23 +321,23 @@ pub(super) fn buy(
     growth::count_fee(context, *seller, Some(buyer.account), fee)
 }
 
-fn id_of(state: Reader<'_>, account: &AccountId) -> Read<u32> {
+fn member_id(state: Reader<'_>, account: &AccountId) -> Read<u32> {
     Ok(state.get(&MEMBERS, account)?.map_or(0, |member| member.id))
 }
 
 pub(super) fn list(state: Reader<'_>) -> Read<Vec<DataProvider>> {
     let mut active = Vec::new();
     for provider in page(state, &PROVIDERS, 0..=u128::MAX, PAGE)? {
-        active.extend(admitted(&state, &provider.account)?.map(|_| provider));
+        active.extend(active_provider(&state, &provider.account)?.map(|_| provider));
     }
     Ok(active)
 }
 
-fn bought(state: Reader<'_>, edition: u128, member: &AccountId) -> Read<Option<Detail>> {
+fn bought_level(state: Reader<'_>, edition: u128, member: &AccountId) -> Read<Option<Detail>> {
     Ok(state
         .get(
             &LICENCES,
-            &Position(edition | u128::from(id_of(state, member)?)),
+            &Position(edition | u128::from(member_id(state, member)?)),
         )?
         .map(|(detail, _)| detail))
 }
@@ -348,8 +348,12 @@ pub(super) fn reports(
     member: &AccountId,
     at_ms: u64,
 ) -> Read<Vec<ProviderReport>> {
-    let id = id_of(state, provider)?;
-    let all = state.scan(&EDITIONS, edition(id, at_ms)..=edition(id, 0), MAX_EDITIONS)?;
+    let id = member_id(state, provider)?;
+    let all = state.scan(
+        &EDITIONS,
+        edition_key(id, at_ms)..=edition_key(id, 0),
+        MAX_EDITIONS,
+    )?;
     let report = |(
         at,
         Edition {
@@ -359,12 +363,12 @@ pub(super) fn reports(
         Ok(ProviderReport {
             from_ms,
             until_ms,
-            bought: bought(state, at.0, member)?,
+            bought: bought_level(state, at.0, member)?,
         })
     };
 
     all.into_iter()
-        .filter(|(_, found)| found.total.is_group())
+        .filter(|(_, found)| found.total.has_enough_buyers())
         .map(report)
         .collect()
 }
@@ -372,7 +376,7 @@ pub(super) fn reports(
 /// Sales by category and product. A key of 0 stands for all other categories or products.
 type Cells = BTreeMap<(u64, u32), Turnover>;
 
-fn two_digits(figure: u64) -> u64 {
+fn round_to_two_digits(figure: u64) -> u64 {
     let step = 10u64.pow(figure.max(10).ilog10().saturating_sub(1));
     figure
         .saturating_add(step / 2)
@@ -398,14 +402,16 @@ pub(super) fn read(
     until_ms: u64,
     detail: Detail,
 ) -> Read<Option<Vec<ReportRow>>> {
-    let at = edition(id_of(state, provider)?, until_ms);
-    if bought(state, at, member)? < Some(detail) || state.get(&EDITIONS, &Position(at))?.is_none() {
+    let at = edition_key(member_id(state, provider)?, until_ms);
+    if bought_level(state, at, member)? < Some(detail)
+        || state.get(&EDITIONS, &Position(at))?.is_none()
+    {
         return Ok(None);
     }
 
     let tallies = state.scan(
         &TALLIES,
-        within(at),
+        edition_range(at),
         MAX_PRODUCTS.saturating_add(1) as usize,
     )?;
     let mut cells = Cells::from_iter(
@@ -416,22 +422,28 @@ pub(super) fn read(
 
     // A cell with too few buyers is merged into the rest of its category, then into the rest of the
     // market, and is dropped if it is still too small.
-    cells = regroup(
-        cells,
-        |key, cell| if cell.is_group() { key } else { (key.0, 0) },
-    );
-    cells = regroup(
-        cells,
-        |key, cell| if cell.is_group() { key } else { (0, 0) },
-    );
-    cells.retain(|_, cell| cell.is_group());
+    cells = regroup(cells, |key, cell| {
+        if cell.has_enough_buyers() {
+            key
+        } else {
+            (key.0, 0)
+        }
+    });
+    cells = regroup(cells, |key, cell| {
+        if cell.has_enough_buyers() {
+            key
+        } else {
+            (0, 0)
+        }
+    });
+    cells.retain(|_, cell| cell.has_enough_buyers());
 
     // Round the figures, because exact figures could be subtracted from a market report to reveal a
     // smaller group.
     cells
         .values_mut()
         .flat_map(|cell| [&mut cell.units, &mut cell.sales])
-        .for_each(|figure| *figure = two_digits(*figure));
+        .for_each(|figure| *figure = round_to_two_digits(*figure));
 
     cells = regroup(cells, |key, _| match detail {
         Detail::Market => (0, 0),

@@ -3,7 +3,8 @@
 use super::action::Due;
 use super::charges::CHARGES;
 use super::order::{
-    HANDLING, LINES, ORDERS, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale, of_shop,
+    HANDLING, LINES, ORDERS, PURCHASES, SALES, SHOP_ORDERS, purchase_position, sale_position,
+    shop_order_position,
 };
 use super::parameters::RETENTION;
 use super::refund_tables::{COUPON_MINIMUMS, LATE_REFUNDS};
@@ -11,20 +12,23 @@ use super::trust;
 use crate::members;
 use crate::modules::prelude::*;
 
-const BATCH: usize = 64;
+const MIGRATION_BATCH_SIZE: usize = 64;
 
 pub(super) fn schedule(context: &mut Context<'_, '_>, order: u64) {
     if context.is_active(Rule::OrderPruning) {
-        context.schedule(Time(after(context, &RETENTION)), encode(&Due::Prune(order)));
+        context.schedule(
+            Time(deadline_after(context, &RETENTION)),
+            encode(&Due::Prune(order)),
+        );
     }
 }
 
 /// Records the customers of one batch of orders from before protocol 4, schedules the pruning of
 /// the finished orders, and schedules the next batch.
 pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) -> Outcome {
-    let page = context.scan(&ORDERS, from.into()..=u64::MAX.into(), BATCH);
+    let page = context.scan(&ORDERS, from.into()..=u64::MAX.into(), MIGRATION_BATCH_SIZE);
     for (_, order) in &page {
-        trust::adopt(
+        trust::ensure_order_recorded(
             context,
             members::member(context, &order.merchant)?.id,
             order,
@@ -34,7 +38,7 @@ pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) -> Outcome {
         }
     }
 
-    if let Some((_, last)) = page.last().filter(|_| page.len() == BATCH) {
+    if let Some((_, last)) = page.last().filter(|_| page.len() == MIGRATION_BATCH_SIZE) {
         context.schedule(
             context.time,
             encode(&Due::Migrate(last.id.saturating_add(1))),
@@ -59,12 +63,12 @@ pub(super) fn remove(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         context.delete(&COUPON_MINIMUMS, &at);
     }
 
-    trust::pruned(context, shop, order.buyer)?;
-    context.delete(&PURCHASES, &of_buyer(&order.buyer, id));
-    context.delete(&SHOP_ORDERS, &of_shop(shop, id));
+    trust::record_pruned_order(context, shop, order.buyer)?;
+    context.delete(&PURCHASES, &purchase_position(&order.buyer, id));
+    context.delete(&SHOP_ORDERS, &shop_order_position(shop, id));
     context.delete(
         &SALES,
-        &of_sale(shop, order.history.last().map_or(0, |last| last.at_ms), id),
+        &sale_position(shop, order.history.last().map_or(0, |last| last.at_ms), id),
     );
     Ok(())
 }

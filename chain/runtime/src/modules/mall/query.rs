@@ -2,13 +2,13 @@
 
 use super::action::{Detail, Target, Units};
 use super::ads::{self, Auction};
-use super::charges::{Basket, CHARGES, Charges, Choices, OrderQuote};
+use super::charges::{CHARGES, Cart, Charges, Choices, OrderQuote};
 use super::index::Category;
 use super::inventory::{self, LocalStock, StockRecord};
 use super::notices::{self, OrderNotice};
 use super::order::{
     DISPUTED, LINES, Line, MAX_NUMBER, OPEN, ORDERS, Order, OrderState, PURCHASES, SALES,
-    SHOP_ORDERS, of_buyer, of_sale, of_shop,
+    SHOP_ORDERS, purchase_position, sale_position, shop_order_position,
 };
 use super::policy::{POLICIES, Policy};
 use super::promotions::{self, IssuedCoupon, Pricing};
@@ -16,7 +16,7 @@ use super::providers::{self, DataProvider, ProviderReport, ReportRow, SHARING};
 use super::reports::{self, Group, Report};
 use super::rules::{MAX_LINES, PAGE_SIZE};
 use super::state::{CATALOGUES, SHOPS, Shop};
-use super::storefront::{self, Offer, OfferedVariant, Results, Search, Shelf};
+use super::storefront::{self, Offer, OfferReader, OfferedVariant, Results, Search};
 use super::trust::{self, CreditRating, ShopCustomer};
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
@@ -217,7 +217,7 @@ pub(crate) enum Response {
     ProviderReport(Option<Vec<ReportRow>>),
 }
 
-fn whole(state: Reader<'_>, id: u64) -> Result<Option<OrderDetails>, StateError> {
+fn order_details(state: Reader<'_>, id: u64) -> Result<Option<OrderDetails>, StateError> {
     let at = Position(id.into());
     let charges = state.get(&CHARGES, &at)?;
     Ok(state
@@ -230,9 +230,13 @@ fn whole(state: Reader<'_>, id: u64) -> Result<Option<OrderDetails>, StateError>
         }))
 }
 
-fn order_if(state: Reader<'_>, id: u64, is_visible: impl Fn(&Order) -> bool) -> Read<Response> {
+fn order_if_visible(
+    state: Reader<'_>,
+    id: u64,
+    is_visible: impl Fn(&Order) -> bool,
+) -> Read<Response> {
     Ok(Response::Order(
-        whole(state, id)?
+        order_details(state, id)?
             .filter(|found| is_visible(&found.order))
             .map(Box::new),
     ))
@@ -271,7 +275,8 @@ fn sales(state: Reader<'_>, [first, end]: [Position; 2]) -> Result<Vec<OrderDeta
         Vec::new()
     } {
         all.extend(
-            whole(state, id)?.inspect(|order| lines = lines.saturating_add(order.lines.len())),
+            order_details(state, id)?
+                .inspect(|order| lines = lines.saturating_add(order.lines.len())),
         );
         if lines >= MAX_SALES_LINES {
             break;
@@ -382,7 +387,7 @@ impl ModuleQuery for Query {
         Ok(match self {
             Self::Shop(merchant) => Response::Shop(state.get(&SHOPS, &merchant)?),
             Self::Product { id, at_ms } => {
-                Response::Product(Shelf::new(state, at_ms).offer(id, false)?)
+                Response::Product(OfferReader::new(state, at_ms).offer(id, false)?)
             }
             Self::Variants { merchant, skus } => {
                 Response::Variants(variants(state, merchant, skus)?)
@@ -404,16 +409,16 @@ impl ModuleQuery for Query {
                     PAGE,
                 )?;
 
-                let mut shelf = Shelf::new(state, at_ms);
+                let mut shelf = OfferReader::new(state, at_ms);
                 let all = ids
                     .into_iter()
                     .filter_map(|id| shelf.offer(id, true).transpose());
                 Response::Offers(all.collect::<Result<_, _>>()?)
             }
-            Self::Order { id, party } => order_if(state, id, |order| {
+            Self::Order { id, party } => order_if_visible(state, id, |order| {
                 party.is_none_or(|party| [order.buyer, order.merchant].contains(&party))
             })?,
-            Self::Dispute(id) => order_if(state, id, |order| {
+            Self::Dispute(id) => order_if_visible(state, id, |order| {
                 order.entered_ms(OrderState::Disputed).is_some()
             })?,
             Self::Disputes { from } => Response::Orders(orders(
@@ -425,7 +430,7 @@ impl ModuleQuery for Query {
                 let mut all = orders(
                     state,
                     &PURCHASES,
-                    below(before).map(|id| of_buyer(&buyer, id)),
+                    below(before).map(|id| purchase_position(&buyer, id)),
                 )?;
                 // The index has only a prefix of the buyer's id.
                 all.retain(|order| order.buyer == buyer);
@@ -441,7 +446,7 @@ impl ModuleQuery for Query {
                 Response::Orders(orders(
                     state,
                     &index,
-                    below(before).map(|id| of_shop(member, id)),
+                    below(before).map(|id| shop_order_position(member, id)),
                 )?)
             }
             Self::Sales {
@@ -454,14 +459,15 @@ impl ModuleQuery for Query {
                 Response::Sales(sales(
                     state,
                     [
-                        of_sale(member, from_ms, from_order),
-                        of_sale(member, until_ms, 0),
+                        sale_position(member, from_ms, from_order),
+                        sale_position(member, until_ms, 0),
                     ],
                 )?)
             }
             Self::Auctions(target) => Response::Auctions(
-                ads::normalised(&target, state.protocol()?.0)
-                    .map_or(Ok(Vec::new()), |target| ads::of_target(state, &target))?,
+                ads::normalised(&target, state.protocol()?.0).map_or(Ok(Vec::new()), |target| {
+                    ads::auctions_of_target(state, &target)
+                })?,
             ),
             Self::Policy(merchant) => {
                 Response::Policy(state.get(&POLICIES, &merchant)?.unwrap_or_default())
@@ -483,10 +489,10 @@ impl ModuleQuery for Query {
                     .into_iter()
                     .take(MAX_LINES)
                     .map(|line| (line.sku, line.quantity));
-                Response::Quote(Basket::read(&state, merchant, lines, choices)?.quote(at_ms))
+                Response::Quote(Cart::read(&state, merchant, lines, choices)?.quote(at_ms))
             }
             Self::Coupon { merchant, code } => {
-                Response::Coupon(promotions::find(&state, member(merchant)?, &code)?)
+                Response::Coupon(promotions::find_coupon(&state, member(merchant)?, &code)?)
             }
             Self::Coupons { merchant, after } => {
                 Response::Coupons(promotions::coupons(state, member(merchant)?, after)?)
@@ -525,7 +531,9 @@ impl ModuleQuery for Query {
             } => Response::ProviderReport(providers::read(
                 state, &provider, &member, until_ms, detail,
             )?),
-            Self::Bids(merchant) => Response::Auctions(ads::of_member(state, member(merchant)?)?),
+            Self::Bids(merchant) => {
+                Response::Auctions(ads::auctions_of_member(state, member(merchant)?)?)
+            }
             Self::Reports { merchant, at_ms } => {
                 Response::Reports(reports::list(state, merchant, at_ms)?)
             }

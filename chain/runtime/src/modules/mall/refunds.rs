@@ -2,7 +2,7 @@
 
 use super::charges::Charges;
 use super::error::Error;
-use super::escrow::{Escrow, shift};
+use super::escrow::{Escrow, move_units};
 use super::order::{Line, OrderState};
 use super::place;
 use super::refund_tables::{COUPON_MINIMUMS, LATE_REFUNDS};
@@ -21,7 +21,7 @@ fn value(lines: &[Line], units: fn(&Line) -> u32) -> u64 {
 
 impl Charges {
     /// Returns the price of the units that are `returning`, if `refunded` has been paid back so far.
-    fn price_after(&self, lines: &[Line], refunded: u64) -> u64 {
+    fn price_after_refunds(&self, lines: &[Line], refunded: u64) -> u64 {
         if refunded == self.refund_for(value(lines, |line| line.returned)) {
             return self.pending_refund(lines);
         }
@@ -40,7 +40,7 @@ impl Charges {
     /// Like [`Self::pending_refund`], for an order of which `refunded` has been paid back in any way.
     /// `minimum` is the order's entry in [`COUPON_MINIMUMS`].
     pub fn refund_of_return(&self, lines: &[Line], refunded: u64, minimum: Option<u64>) -> u64 {
-        let price = self.price_after(lines, refunded);
+        let price = self.price_after_refunds(lines, refunded);
         let returned = value(lines, |line| line.returned.saturating_add(line.returning));
         let kept = self.goods.saturating_sub(returned);
 
@@ -70,13 +70,13 @@ impl Escrow<'_, '_, '_> {
     }
 
     /// Marks the units of a refund as `returning`, and returns its amount.
-    fn select(&mut self, refund: &Refund, refunded: u64) -> Outcome<u64> {
+    fn mark_refunded_units(&mut self, refund: &Refund, refunded: u64) -> Outcome<u64> {
         if refund.lines.is_empty() && refund.units.is_none() {
             self.lines
                 .iter_mut()
                 .for_each(|line| line.returning = line.kept());
         } else if !refund.lines.is_empty() {
-            for (sku, quantity) in place::merged(self.context, refund.lines.clone())? {
+            for (sku, quantity) in place::merge_lines(self.context, refund.lines.clone())? {
                 match self.lines.iter_mut().find(|line| line.sku == sku) {
                     Some(line) if quantity <= line.kept() => line.returning = quantity,
                     line => {
@@ -94,7 +94,7 @@ impl Escrow<'_, '_, '_> {
 
         let left = self.order.total.saturating_sub(refunded);
         refund.amount(
-            self.charges.price_after(&self.lines, refunded),
+            self.charges.price_after_refunds(&self.lines, refunded),
             left,
             in_point,
         )
@@ -105,14 +105,14 @@ impl Escrow<'_, '_, '_> {
         let returning = |line: &Line| line.returning;
         match (self.order.awaits_shipping(), restock) {
             (true, true) => self.move_stock(returning, |stock, units| {
-                shift(&mut stock.reserved, &mut stock.available, units)
+                move_units(&mut stock.reserved, &mut stock.available, units)
             }),
             (true, false) => self.move_stock(returning, |stock, units| {
                 stock.reserved = stock.reserved.saturating_sub(units.into());
                 stock.received = stock.received.saturating_sub(units.into());
             }),
             (false, true) => self.move_stock(returning, |stock, units| {
-                shift(&mut stock.sold, &mut stock.available, units)
+                move_units(&mut stock.sold, &mut stock.available, units)
             }),
             (false, false) => Ok(()),
         }
@@ -125,17 +125,19 @@ impl Escrow<'_, '_, '_> {
             return Err(self.context.reject(Error::WrongState.into(), reason));
         }
 
-        let units = self.select(refund, self.order.refunded)?;
+        let units = self.mark_refunded_units(refund, self.order.refunded)?;
         // Without this check, a shop could remove goods from the order and keep their price,
         // without the buyer's consent.
-        let price = self.charges.price_after(&self.lines, self.order.refunded);
+        let price = self
+            .charges
+            .price_after_refunds(&self.lines, self.order.refunded);
         require(
             self.context,
             units >= price,
             "a refund of goods from the escrow must cover their price",
         )?;
 
-        members::spend(self.context, &self.order.merchant, units)?;
+        members::charge_daily_limit(self.context, &self.order.merchant, units)?;
         self.release_stock(refund.restock)?;
         self.refund_returning(units)?;
 
@@ -162,7 +164,7 @@ impl Escrow<'_, '_, '_> {
             line.returned = line.returned.saturating_add(*quantity);
         }
 
-        let units = self.select(refund, add(self.order.refunded, late.units)?)?;
+        let units = self.mark_refunded_units(refund, add(self.order.refunded, late.units)?)?;
         self.release_stock(refund.restock)?;
         self.release_limits(|line| line.returning);
         Refund::pay(self.context, &self.order.buyer, units)?;

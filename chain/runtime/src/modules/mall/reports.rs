@@ -16,7 +16,7 @@ use crate::modules::prelude::*;
 use crate::wmall::pay_income;
 
 /// The totals by the end of their period and the term of their category.
-const TOTALS: Table<Position, Totals> = Table::new(MALL_MODULE, "totals");
+const TOTALS: Table<Position, CategoryTotals> = Table::new(MALL_MODULE, "totals");
 /// The categories with at least [`MIN_GROUP`] buyers, at their positions in [`TOTALS`].
 const GROUPS: Table<Position, ()> = Table::new(MALL_MODULE, "groups");
 /// The buyers that count in an entry of [`TOTALS`].
@@ -32,7 +32,7 @@ const MAX_REPORTS: usize = 52;
 const MAX_GROUPS: usize = 4096;
 
 #[derive(Default, Encode, Decode)]
-struct Totals {
+struct CategoryTotals {
     buyers: u32,
     units: u64,
     sales: u64,
@@ -73,7 +73,7 @@ fn group_key(until_ms: u64, category: u64) -> u128 {
 }
 
 /// Adds the lines of a closing order to the totals of the current period.
-pub(super) fn count(
+pub(super) fn count_order(
     context: &mut Context<'_, '_>,
     buyer: &AccountId,
     lines: &[Line],
@@ -127,7 +127,7 @@ pub(super) fn buy(
     until_ms: u64,
     limit: u64,
 ) -> Outcome {
-    merchant.check(Role::Merchant)?;
+    merchant.check_active_as(Role::Merchant)?;
     let key = (merchant.account, until_ms);
     let payer = context.sender;
     context
@@ -143,7 +143,7 @@ pub(super) fn buy(
     ensure(price <= limit, Error::TermsChanged)?;
 
     context.put(&OWNED, &key, &());
-    growth::book(context, [(merchant.account, Heading::ReportsBought, price)])?;
+    growth::record_movements(context, [(merchant.account, Heading::ReportsBought, price)])?;
     pay_income(context, &payer, None, price)
 }
 
@@ -196,7 +196,7 @@ pub(super) fn read(
         groups.extend(found.map(
             |(
                 category,
-                Totals {
+                CategoryTotals {
                     buyers,
                     units,
                     sales,

@@ -16,7 +16,7 @@ pub(super) fn load(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<S
 }
 
 /// Returns a merchant's shop, if it may take new orders.
-pub(super) fn trading(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Shop> {
+pub(super) fn load_trading(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Shop> {
     let shop = load(context, &merchant.account)?;
     check_standing(context, merchant)?;
     if shop.is_open && shop.stake >= context.parameter(&STAKE) {
@@ -26,7 +26,7 @@ pub(super) fn trading(context: &Context<'_, '_>, merchant: &Member) -> Outcome<S
     }
 }
 
-/// Like [`trading`], for queries.
+/// Like [`load_trading`], for queries.
 pub(super) fn is_trading(
     state: Reader<'_>,
     merchant: &AccountId,

@@ -57,7 +57,7 @@ impl Ratings {
         stars.checked_div(self.count.saturating_add(5)).unwrap_or(0)
     }
 
-    pub(super) fn with(self, stars: u8) -> Self {
+    pub(super) fn with_rating(self, stars: u8) -> Self {
         Self {
             count: self.count.saturating_add(1),
             stars: self.stars.saturating_add(stars.into()),
@@ -212,7 +212,10 @@ fn set_missing(context: &mut Context<'_, '_>, key: &(AccountId, String), units: 
 }
 
 /// Returns a variant that is for sale.
-pub(super) fn listed(context: &mut Context<'_, '_>, key: &(AccountId, String)) -> Outcome<Item> {
+pub(super) fn listed_item(
+    context: &mut Context<'_, '_>,
+    key: &(AccountId, String),
+) -> Outcome<Item> {
     let item = context.get(&ITEMS, key).filter(|item| item.is_listed);
     item.ok_or_else(|| {
         context.reject(

@@ -2,7 +2,7 @@
 
 use super::action::{Step, Units};
 use super::error::Error;
-use super::escrow::{Escrow, shift};
+use super::escrow::{Escrow, move_units};
 use super::order::Line;
 use super::order::OrderState::{
     self, Accepted, Closed, Disputed, Placed, Received, Returning, Shipped,
@@ -111,7 +111,7 @@ impl Escrow<'_, '_, '_> {
                 .handling
                 .second_level
                 .is_none_or(|(account, _)| account != sender)
-            && members::active(context, &sender, Role::Arbiter).is_ok();
+            && members::active_member(context, &sender, Role::Arbiter).is_ok();
 
         // Reject outsiders first, so that they cannot learn the order's state by simulating a step.
         if !(sender == order.buyer
@@ -123,7 +123,7 @@ impl Escrow<'_, '_, '_> {
         }
 
         let is_refund = matches!(step, Step::Refund { .. } | Step::RefundAll { .. });
-        let is_known =
+        let is_supported =
             context.is_active(Rule::RefundsWithoutReturn) || !is_refund || order.state == Returning;
         // The new key of a frozen buyer can still cancel what a thief has ordered.
         let is_undo = is_paused
@@ -135,7 +135,7 @@ impl Escrow<'_, '_, '_> {
         } else {
             step.party(order.state)
         };
-        let Some(party) = party.filter(|_| is_known) else {
+        let Some(party) = party.filter(|_| is_supported) else {
             return Err(context.reject(
                 Error::WrongState.into(),
                 format!(
@@ -148,7 +148,7 @@ impl Escrow<'_, '_, '_> {
 
         // A member of staff that buys from the shop must not decide on its own order.
         let acts_for_shop = |right| sender != order.buyer && is_staff(right);
-        let (may, who) = match party {
+        let (is_allowed, who) = match party {
             Party::Buyer => (sender == order.buyer, "its buyer"),
             Party::Merchant if is_refund || order.state == Returning => (
                 acts_for_shop(Right::Finance),
@@ -160,7 +160,7 @@ impl Escrow<'_, '_, '_> {
             ),
             Party::Arbiter => (is_arbiter, "an arbiter that is not a party"),
         };
-        if !may {
+        if !is_allowed {
             return Err(context.reject(
                 Error::NotParty.into(),
                 format!("order {} is {state}, so only {who} may do this", order.id),
@@ -200,7 +200,7 @@ impl Escrow<'_, '_, '_> {
         let mut requested = if units.is_empty() {
             None
         } else {
-            Some(place::merged(context, units)?)
+            Some(place::merge_lines(context, units)?)
         };
         for line in lines.iter_mut() {
             let is_in_time = order
@@ -244,7 +244,7 @@ impl Escrow<'_, '_, '_> {
 
     /// Applies an arbiter's penalty and refund, and records the lost dispute for the loser's credit
     /// rating.
-    fn rule(&mut self, refund: u64, penalty: u64) -> Outcome {
+    fn apply_ruling(&mut self, refund: u64, penalty: u64) -> Outcome {
         let kept = self.order.kept();
         let rule = format!(
             "a refund and a penalty are each at most the {} in escrow",
@@ -258,13 +258,13 @@ impl Escrow<'_, '_, '_> {
             .unwrap_or(kept);
         let loser = match refund {
             _ if penalty > 0 || refund > disputed / 2 => {
-                Some((trust::OF_SHOPS, self.order.merchant))
+                Some((trust::SHOP_CONDUCT, self.order.merchant))
             }
-            0 if disputed > 0 => Some((trust::OF_BUYERS, self.order.buyer)),
+            0 if disputed > 0 => Some((trust::BUYER_CONDUCT, self.order.buyer)),
             _ => None,
         };
         if let Some((table, loser)) = loser.filter(|_| self.context.is_active(Rule::Customers)) {
-            trust::count(self.context, &table, &loser, |conduct| {
+            trust::increment_conduct(self.context, &table, &loser, |conduct| {
                 &mut conduct.lost_disputes
             });
         }
@@ -300,13 +300,13 @@ impl Escrow<'_, '_, '_> {
 
         let mut product = catalogue::product(context, id)?;
         let shop = shops::load(context, &order.merchant)?;
-        product.ratings = product.ratings.with(stars);
+        product.ratings = product.ratings.with_rating(stars);
         index::save(context, &product);
         context.put(
             &SHOPS,
             &order.merchant,
             &Shop {
-                ratings: shop.ratings.with(stars),
+                ratings: shop.ratings.with_rating(stars),
                 ..shop
             },
         );
@@ -336,20 +336,20 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
         }
         Step::Accept => {
             escrow.context.appoint(escrow.order.buyer);
-            escrow.wait(Accepted, &SHIP, note);
+            escrow.enter_with_timeout(Accepted, &SHIP, note);
         }
         Step::Reject { .. } => escrow.abandon(OrderState::Rejected, note)?,
         Step::Cancel => escrow.abandon(OrderState::Cancelled, note)?,
         Step::Ship { .. } => {
             escrow.move_stock(Line::kept, |stock, units| {
-                shift(&mut stock.reserved, &mut stock.sold, units)
+                move_units(&mut stock.reserved, &mut stock.sold, units)
             })?;
-            escrow.wait(Shipped, &DELIVERY, note);
+            escrow.enter_with_timeout(Shipped, &DELIVERY, note);
         }
         Step::Receive => escrow.receive(),
         Step::Return { lines, .. } => {
             escrow.announce_return(lines)?;
-            escrow.wait(Returning, &REFUND, note);
+            escrow.enter_with_timeout(Returning, &REFUND, note);
         }
 
         Step::WithdrawReturn => {
@@ -370,21 +370,21 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
             }
 
             let value = escrow.pending_refund();
-            members::spend(escrow.context, &escrow.order.merchant, value)?;
+            members::charge_daily_limit(escrow.context, &escrow.order.merchant, value)?;
             if restock {
                 escrow.move_stock(
                     |line| line.returning,
-                    |stock, units| shift(&mut stock.sold, &mut stock.available, units),
+                    |stock, units| move_units(&mut stock.sold, &mut stock.available, units),
                 )?;
             }
 
             escrow.complete_return()?;
         }
-        Step::Dispute { .. } => escrow.wait(Disputed, &ARBITRATION, note),
+        Step::Dispute { .. } => escrow.enter_with_timeout(Disputed, &ARBITRATION, note),
         Step::Rule {
             refund, penalty, ..
         } => escrow
-            .rule(refund, penalty)
+            .apply_ruling(refund, penalty)
             .and_then(|()| escrow.close(note))?,
         Step::Close if escrow.is_paused() => return Err(Fault::Suspended.into()),
         Step::Close => escrow.close(note)?,
@@ -401,12 +401,12 @@ pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
     match escrow.order.state {
         Placed | Accepted => escrow.abandon(OrderState::Expired, String::new())?,
         // The arbiter must have time to rule after the freeze.
-        Disputed if escrow.is_paused() => escrow.extend(&ARBITRATION),
+        Disputed if escrow.is_paused() => escrow.extend_deadline(&ARBITRATION),
         Shipped | Received if escrow.is_paused() => return Err(Fault::Suspended.into()),
         Shipped => escrow.receive(),
         // A frozen shop could not dispute the return, so an arbiter gets to decide.
         Returning if escrow.context.is_suspended(&escrow.order.merchant) => {
-            escrow.wait(Disputed, &ARBITRATION, "the shop is suspended".into())
+            escrow.enter_with_timeout(Disputed, &ARBITRATION, "the shop is suspended".into())
         }
         Returning => escrow.complete_return()?,
         // Without a ruling, the party that raised the dispute loses it.

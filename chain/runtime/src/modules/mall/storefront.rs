@@ -6,10 +6,10 @@ use std::collections::btree_map::Entry;
 
 use super::action::Target;
 use super::index::{BY_SIZE, CATEGORIES, Category};
-use super::inventory::Bin;
+use super::inventory::StockBin;
 use super::matching::{MAX_TEXT, SearchIndex, clauses, keywords};
 use super::policy::{POLICIES, Policy};
-use super::promotions::{EXTRAS, Extras, Pricing};
+use super::promotions::{EXTRAS, Pricing, VariantExtras};
 use super::rules::PAGE_SIZE;
 use super::state::{ITEMS, Item, PRODUCTS, Product, Ratings, Stock};
 use super::words::category_term;
@@ -104,14 +104,14 @@ pub(super) fn variant(
         return Ok(None);
     };
 
-    let Extras { sale, is_service } = state.get(&EXTRAS, &key)?.unwrap_or_default();
+    let VariantExtras { sale, is_service } = state.get(&EXTRAS, &key)?.unwrap_or_default();
     let mut available = 0;
     for location in if is_service {
         [""].into()
     } else {
         policy.outlets()
     } {
-        available = Bin {
+        available = StockBin {
             variant: &key,
             location,
         }
@@ -152,13 +152,13 @@ pub(super) fn variant(
 }
 
 /// Reads products as offers, and caches whether each shop is trading.
-pub(super) struct Shelf<'a> {
+pub(super) struct OfferReader<'a> {
     state: Reader<'a>,
     at_ms: u64,
     is_trading: BTreeMap<AccountId, bool>,
 }
 
-impl<'a> Shelf<'a> {
+impl<'a> OfferReader<'a> {
     pub(super) fn new(state: Reader<'a>, at_ms: u64) -> Self {
         Self {
             state,
@@ -218,7 +218,7 @@ pub(super) fn advertised(
     bids.sort_by_key(|bid| Reverse(bid.units));
 
     let mut offers = Vec::<Offer>::new();
-    let mut shelf = Shelf::new(state, at_ms);
+    let mut shelf = OfferReader::new(state, at_ms);
     for bid in bids {
         let is_new = offers.iter().all(|known| known.product.id != bid.product);
         let found = shelf
@@ -264,7 +264,7 @@ impl Search {
         offers.retain(|_| self.from.is_none());
 
         let clauses = clauses(&self.text, category, self.merchant);
-        let mut shelf = Shelf::new(state, self.at_ms);
+        let mut shelf = OfferReader::new(state, self.at_ms);
         let mut next = self.from.or(Some(0));
         for _ in 0..MAX_READS {
             let Some(from) = next else { break };

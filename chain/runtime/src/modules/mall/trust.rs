@@ -7,11 +7,12 @@ use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 use crate::settlement::RECENT_SHORTFALLS;
 
-const CUSTOMERS: Table<Position, Patron> = Table::new(MALL_MODULE, "customers");
+const CUSTOMERS: Table<Position, CustomerRecord> = Table::new(MALL_MODULE, "customers");
 /// The accounts and persons that may not order, by the shop's member id.
 const BLOCKED: Table<(u32, AccountId), ()> = Table::new(MALL_MODULE, "blocked");
-pub(super) const OF_BUYERS: Table<AccountId, Conduct> = Table::new(MALL_MODULE, "buyer-conduct");
-pub(super) const OF_SHOPS: Table<AccountId, Conduct> = Table::new(MALL_MODULE, "shop-conduct");
+pub(super) const BUYER_CONDUCT: Table<AccountId, Conduct> =
+    Table::new(MALL_MODULE, "buyer-conduct");
+pub(super) const SHOP_CONDUCT: Table<AccountId, Conduct> = Table::new(MALL_MODULE, "shop-conduct");
 
 /// Minimum units of POINT, after refunds, for an order to raise credit ratings.
 const MIN_KEPT: u64 = 10_000;
@@ -76,7 +77,7 @@ impl CreditRating {
 
     pub(super) fn of_buyer(state: Reader<'_>, buyer: &AccountId) -> Read<Self> {
         Ok(Self::new(
-            state.get(&OF_BUYERS, buyer)?.unwrap_or_default(),
+            state.get(&BUYER_CONDUCT, buyer)?.unwrap_or_default(),
             &[],
         ))
     }
@@ -85,14 +86,14 @@ impl CreditRating {
         let id = state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id);
         let shortfalls = state.get(&RECENT_SHORTFALLS, &id)?.unwrap_or_default();
         Ok(Self::new(
-            state.get(&OF_SHOPS, merchant)?.unwrap_or_default(),
+            state.get(&SHOP_CONDUCT, merchant)?.unwrap_or_default(),
             &shortfalls,
         ))
     }
 }
 
 /// Adds 1 to a count of a party's conduct.
-pub(super) fn count(
+pub(super) fn increment_conduct(
     context: &mut Context<'_, '_>,
     table: &Table<AccountId, Conduct>,
     party: &AccountId,
@@ -105,7 +106,7 @@ pub(super) fn count(
 }
 
 #[derive(Encode, Decode)]
-struct Patron {
+struct CustomerRecord {
     account: AccountId,
     /// The id under which the last order counted towards limits.
     person: AccountId,
@@ -140,11 +141,16 @@ pub struct ShopCustomer {
     pub is_blocked: bool,
 }
 
-fn position_of(shop: u32, buyer: &AccountId) -> Position {
+fn customer_position(shop: u32, buyer: &AccountId) -> Position {
     position(shop, u128::from_be_bytes(buyer.prefix()))
 }
 
-fn is_blocked(state: &impl Source, shop: u32, buyer: AccountId, person: AccountId) -> Read<bool> {
+fn is_blocked(
+    state: &impl StateSource,
+    shop: u32,
+    buyer: AccountId,
+    person: AccountId,
+) -> Read<bool> {
     Ok(state
         .entry(&BLOCKED, &(shop, buyer))?
         .or(state.entry(&BLOCKED, &(shop, person))?)
@@ -170,7 +176,7 @@ pub(super) fn block(
     is_blocked: bool,
 ) -> Outcome {
     let customer = context
-        .get(&CUSTOMERS, &position_of(shop, &buyer))
+        .get(&CUSTOMERS, &customer_position(shop, &buyer))
         .ok_or(Error::NotCustomer)?;
     for key in [(shop, buyer), (shop, customer.person)] {
         if is_blocked {
@@ -183,7 +189,7 @@ pub(super) fn block(
 }
 
 /// Records a new order with its charges.
-pub(super) fn placed(
+pub(super) fn record_placed_order(
     context: &mut Context<'_, '_>,
     shop: u32,
     order: &Order,
@@ -191,8 +197,8 @@ pub(super) fn placed(
     person: AccountId,
 ) {
     let account = order.buyer;
-    let at = position_of(shop, &account);
-    let new = Patron {
+    let at = customer_position(shop, &account);
+    let new = CustomerRecord {
         account,
         person,
         orders: 0,
@@ -218,8 +224,8 @@ pub(super) fn placed(
     context.put(&CHARGES, &Position(order.id.into()), charges);
 }
 
-pub(super) fn finished(context: &mut Context<'_, '_>, shop: u32, order: &Order) {
-    let at = position_of(shop, &order.buyer);
+pub(super) fn record_finished_order(context: &mut Context<'_, '_>, shop: u32, order: &Order) {
+    let at = customer_position(shop, &order.buyer);
     let Some(mut customer) = context.get(&CUSTOMERS, &at) else {
         return;
     };
@@ -228,16 +234,16 @@ pub(super) fn finished(context: &mut Context<'_, '_>, shop: u32, order: &Order) 
     customer.spent = customer.spent.saturating_add(order.kept());
     if order.kept() >= MIN_KEPT && !was(OrderState::Disputed) && customer.credited < MAX_PER_PAIR {
         customer.credited = customer.credited.saturating_add(1);
-        count(context, &OF_BUYERS, &order.buyer, |conduct| {
+        increment_conduct(context, &BUYER_CONDUCT, &order.buyer, |conduct| {
             &mut conduct.closed
         });
-        count(context, &OF_SHOPS, &order.merchant, |conduct| {
+        increment_conduct(context, &SHOP_CONDUCT, &order.merchant, |conduct| {
             &mut conduct.closed
         });
     }
 
     if was(OrderState::Accepted) && was(OrderState::Expired) {
-        count(context, &OF_SHOPS, &order.merchant, |conduct| {
+        increment_conduct(context, &SHOP_CONDUCT, &order.merchant, |conduct| {
             &mut conduct.unshipped
         });
     }
@@ -247,14 +253,18 @@ pub(super) fn finished(context: &mut Context<'_, '_>, shop: u32, order: &Order) 
 
 /// Returns an order's charges. For an order from before protocol 4, the first call stores its
 /// charges and records its customer.
-pub(super) fn adopt(context: &mut Context<'_, '_>, shop: u32, order: &Order) -> Charges {
+pub(super) fn ensure_order_recorded(
+    context: &mut Context<'_, '_>,
+    shop: u32,
+    order: &Order,
+) -> Charges {
     context
         .get(&CHARGES, &Position(order.id.into()))
         .unwrap_or_else(|| {
             let charges = Charges::plain(order);
-            placed(context, shop, order, &charges, order.buyer);
+            record_placed_order(context, shop, order, &charges, order.buyer);
             if order.deadline_ms.is_none() {
-                finished(context, shop, order);
+                record_finished_order(context, shop, order);
             }
             charges
         })
@@ -262,8 +272,12 @@ pub(super) fn adopt(context: &mut Context<'_, '_>, shop: u32, order: &Order) -> 
 
 /// Counts a pruned order. Removes the customer once all its orders are pruned, unless it is
 /// blocked.
-pub(super) fn pruned(context: &mut Context<'_, '_>, shop: u32, buyer: AccountId) -> Outcome {
-    let at = position_of(shop, &buyer);
+pub(super) fn record_pruned_order(
+    context: &mut Context<'_, '_>,
+    shop: u32,
+    buyer: AccountId,
+) -> Outcome {
+    let at = customer_position(shop, &buyer);
     let Some(mut customer) = context.get(&CUSTOMERS, &at) else {
         return Ok(());
     };
@@ -276,8 +290,8 @@ pub(super) fn pruned(context: &mut Context<'_, '_>, shop: u32, buyer: AccountId)
     Ok(())
 }
 
-fn view(state: Reader<'_>, shop: u32, customer: Patron) -> Read<ShopCustomer> {
-    let Patron {
+fn customer_view(state: Reader<'_>, shop: u32, customer: CustomerRecord) -> Read<ShopCustomer> {
+    let CustomerRecord {
         account,
         person,
         orders,
@@ -305,9 +319,11 @@ pub(super) fn customer(
     buyer: AccountId,
 ) -> Read<Option<ShopCustomer>> {
     let found = state
-        .get(&CUSTOMERS, &position_of(shop, &buyer))?
+        .get(&CUSTOMERS, &customer_position(shop, &buyer))?
         .filter(|found| found.account == buyer);
-    found.map(|found| view(state, shop, found)).transpose()
+    found
+        .map(|found| customer_view(state, shop, found))
+        .transpose()
 }
 
 pub(super) fn customers(
@@ -319,9 +335,9 @@ pub(super) fn customers(
         state,
         &CUSTOMERS,
         shop,
-        after.map(|buyer| position_of(shop, &buyer)),
+        after.map(|buyer| customer_position(shop, &buyer)),
     )?;
     all.into_iter()
-        .map(|found| view(state, shop, found))
+        .map(|found| customer_view(state, shop, found))
         .collect()
 }

@@ -27,7 +27,7 @@ fn is_separator(letter: char) -> bool {
 }
 
 /// Whether a character ends a word. An apostrophe does not.
-pub(super) fn splits(letter: char) -> bool {
+pub(super) fn ends_word(letter: char) -> bool {
     is_separator(letter) && !matches!(letter, '\'' | '’')
 }
 
@@ -67,7 +67,7 @@ pub(super) fn keyword(text: &str) -> Option<String> {
     let text = String::from_iter(text.chars().map(narrow));
     let words = words(&text);
     let is_joined = text
-        .split(splits)
+        .split(ends_word)
         .filter(|part| !self::words(part).is_empty())
         .count()
         == 1;

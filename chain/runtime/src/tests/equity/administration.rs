@@ -4,7 +4,7 @@ use crate::tests::fixtures::association::*;
 use crate::{issuers, payments};
 
 #[test]
-fn only_the_council_spends_the_treasury_and_replaces_the_committee() {
+fn only_council_spends_and_replaces_committee() {
     let mut chain = Chain::listed(&[ALICE]);
     chain.ok(ALICE, give(treasury(), POINT, 50));
     let spend = Equity::Spend {
@@ -40,7 +40,7 @@ fn only_the_council_spends_the_treasury_and_replaces_the_committee() {
 }
 
 #[test]
-fn a_merchants_follower_replaces_its_earlier_one() {
+fn new_follower_replaces_previous_follower() {
     let mut chain = Chain::handed_over();
     for node in [40, 41] {
         chain.ok(TEA, Gov::Follow(chain.node(TEA, node)).body());
@@ -50,7 +50,7 @@ fn a_merchants_follower_replaces_its_earlier_one() {
 }
 
 #[test]
-fn an_issuer_names_its_asset_once_and_issues_once_per_reference() {
+fn symbol_is_set_once_and_issue_is_idempotent() {
     let mut chain = Chain::unlisted();
     chain.ok(
         0,
@@ -87,7 +87,7 @@ fn an_issuer_names_its_asset_once_and_issues_once_per_reference() {
 }
 
 #[test]
-fn the_council_schedules_the_next_protocol_before_the_handover() {
+fn council_schedules_upgrade_before_handover() {
     let mut chain = Chain::unlisted();
     let (current, _) = Reader(&chain.state).protocol().unwrap();
     chain.ok(COUNCIL, chain.upgrade(current + 1, &SEATS).body());

@@ -32,7 +32,7 @@ impl Chain {
     pub(crate) fn rotate(&mut self, running: &[u8]) -> Vec<u8> {
         for _ in 0..8 {
             let before = self.seats();
-            self.answer(running);
+            self.answer_roll_call(running);
             [HOUR, 1].into_iter().for_each(|ms| self.pass(ms));
 
             let after = self.seats();
@@ -164,7 +164,7 @@ fn splitting_a_holding_gains_no_weight() {
 }
 
 #[test]
-fn an_election_passes_over_an_absent_winner_and_an_offender_loses_its_seat() {
+fn absent_winner_is_skipped_and_offender_unseated() {
     let mut chain = Chain::handed_over();
     assert_eq!(
         chain.code(TEA, Gov::Stand(chain.node(NOODLE, 40)).body()),
@@ -240,7 +240,7 @@ fn an_election_passes_over_an_absent_winner_and_an_offender_loses_its_seat() {
 }
 
 #[test]
-fn after_the_handover_two_thirds_of_the_seats_decide_all_or_nothing() {
+fn seat_proposal_needs_two_thirds_and_is_atomic() {
     let mut chain = Chain::handed_over();
     chain.ok(BOB, give(treasury(), POINT, 1));
     let rekey = SetKeys {
@@ -317,7 +317,7 @@ fn after_the_handover_two_thirds_of_the_seats_decide_all_or_nothing() {
 }
 
 #[test]
-fn a_community_proposal_needs_a_quorum_and_waits_for_its_delay() {
+fn community_proposal_needs_quorum_and_delay() {
     let mut chain = Chain::handed_over();
     [(TEA, 100), (NOODLE, 10_000), (BROKER, 10_000)]
         .into_iter()
@@ -373,7 +373,7 @@ fn a_community_proposal_needs_a_quorum_and_waits_for_its_delay() {
 
     chain.pass(100 * DAY);
     let unsigned = chain
-        .next(foundation(), 0, &[19], give(account(BOB), WMALL, 1))
+        .sign_next(foundation(), 0, &[19], give(account(BOB), WMALL, 1))
         .unsigned;
     assert_eq!(
         [17, 19].map(|who| chain.one(signed(unsigned.clone(), &[who]))),
@@ -382,12 +382,12 @@ fn a_community_proposal_needs_a_quorum_and_waits_for_its_delay() {
 }
 
 #[test]
-fn a_rejoin_does_not_keep_a_seat() {
+fn rejoin_does_not_keep_seat() {
     let mut chain = Chain::handed_over();
     chain.ok(TEA, Gov::Stand(chain.node(TEA, 40)).body());
     chain.ok(TEA, elect(&[TEA]));
     chain.pass(7 * DAY);
-    chain.answer(&[20, 21, 22, 23, 40]);
+    chain.answer_roll_call(&[20, 21, 22, 23, 40]);
 
     chain.ok(
         23,
@@ -402,7 +402,7 @@ fn a_rejoin_does_not_keep_a_seat() {
 }
 
 #[test]
-fn a_quorum_leaves_out_suspended_members_from_protocol_4() {
+fn quorum_excludes_suspended_from_protocol_4() {
     let needed = |upgrades: bool| {
         let mut chain = Chain::listed(&MEMBERS);
         if upgrades {

@@ -11,7 +11,7 @@ fn auction(chain: &mut Chain, ask: Terms, bid: Terms) -> u64 {
 }
 
 #[test]
-fn the_clearing_price_follows_the_surplus() {
+fn clearing_price_follows_surplus() {
     let chain = Chain::listed(&[TEA]).upgraded();
     for (offered, wanted, price) in [(900, 100, 100), (100, 900, 500), (100, 100, 300)] {
         assert_eq!(
@@ -26,7 +26,7 @@ fn the_clearing_price_follows_the_surplus() {
 }
 
 #[test]
-fn the_buyback_needs_a_ceiling_and_a_price_with_volume() {
+fn buyback_needs_ceiling_and_traded_volume() {
     for (volume, has_ceiling, buys) in
         [(100, true, false), (1000, false, false), (1000, true, true)]
     {
@@ -55,7 +55,7 @@ fn the_buyback_needs_a_ceiling_and_a_price_with_volume() {
 }
 
 #[test]
-fn a_full_book_evicts_by_price_and_finished_orders_leave_no_timers() {
+fn full_book_evicts_by_price_without_leaking_timers() {
     let mut chain = Chain::listed(&[TEA]).upgraded();
     chain.ok(COUNCIL, admit(CAROL, Role::MarketMaker));
     for maker in [MAKER, CAROL] {

@@ -10,7 +10,7 @@ fn association() -> Chain {
 }
 
 /// Proposes measures, has three seats approve them, and returns the proposal's id.
-fn agree(chain: &mut Chain, measures: Vec<Body>) -> u64 {
+fn propose_and_approve(chain: &mut Chain, measures: Vec<Body>) -> u64 {
     chain.ok(SEATS[0], propose(Electorate::Seats, measures));
     let id = chain.association().proposals;
     SEATS[..3]
@@ -21,9 +21,9 @@ fn agree(chain: &mut Chain, measures: Vec<Body>) -> u64 {
 }
 
 #[test]
-fn protective_measures_apply_at_once_and_failures_have_a_reason() {
+fn protections_skip_delay_and_failures_have_reasons() {
     let mut chain = association();
-    let mixed = agree(
+    let mixed = propose_and_approve(
         &mut chain,
         vec![
             set_status(GATEWAY, Status::Suspended),
@@ -32,10 +32,10 @@ fn protective_measures_apply_at_once_and_failures_have_a_reason() {
     );
     chain.ok(GATEWAY, attest(CAROL, 1, "early"));
 
-    agree(&mut chain, vec![set_status(GATEWAY, Status::Suspended)]);
+    propose_and_approve(&mut chain, vec![set_status(GATEWAY, Status::Suspended)]);
     chain.fails(GATEWAY, attest(CAROL, 1, "late"), "Suspended");
 
-    let doomed = agree(&mut chain, vec![set_status(DAVE, Status::Active)]);
+    let doomed = propose_and_approve(&mut chain, vec![set_status(DAVE, Status::Active)]);
     chain.pass(7 * DAY);
     chain.fails(
         COUNCIL,
@@ -43,7 +43,7 @@ fn protective_measures_apply_at_once_and_failures_have_a_reason() {
         "needs_proposal",
     );
 
-    agree(&mut chain, vec![Gov::Cancel { proposal: mixed }.body()]);
+    propose_and_approve(&mut chain, vec![Gov::Cancel { proposal: mixed }.body()]);
     chain.wait(2 * DAY);
     let outcome = |id| {
         (
@@ -61,7 +61,7 @@ fn protective_measures_apply_at_once_and_failures_have_a_reason() {
 }
 
 #[test]
-fn a_member_moves_its_seat_to_a_new_key() {
+fn member_moves_seat_to_new_key() {
     let mut chain = association();
     for node in [23, 24] {
         chain.ok(TEA, Gov::Stand(chain.node(TEA, node)).body());
@@ -80,7 +80,7 @@ fn a_member_moves_its_seat_to_a_new_key() {
 }
 
 #[test]
-fn an_election_needs_a_turnout_and_a_vacant_seat_gets_a_by_election() {
+fn turnout_is_required_and_vacancy_gets_by_election() {
     let mut chain = association();
     chain.ok(TEA, Gov::Stand(chain.node(TEA, 24)).body());
     [lock(1), elect(&[TEA])]
@@ -97,7 +97,7 @@ fn an_election_needs_a_turnout_and_a_vacant_seat_gets_a_by_election() {
 }
 
 #[test]
-fn incumbents_keep_the_seats_that_nobody_won_also_on_a_successor() {
+fn incumbents_keep_unwon_seats_even_on_successor() {
     let mut chain = association();
     [Gov::Stand(chain.node(TEA, 20)).body(), elect(&[TEA])]
         .into_iter()
@@ -132,7 +132,7 @@ fn each_unlock_keeps_its_date() {
 }
 
 #[test]
-fn two_members_that_replace_their_keys_keep_one_seat_each() {
+fn members_replacing_keys_keep_one_seat_each() {
     let mut chain = association();
     for (who, node) in [(TEA, 20), (NOODLE, 21), (TEA, 24), (NOODLE, 25)] {
         chain.ok(who, Gov::Stand(chain.node(who, node)).body());
@@ -151,7 +151,7 @@ fn two_members_that_replace_their_keys_keep_one_seat_each() {
 }
 
 #[test]
-fn an_incumbent_cannot_win_a_by_election() {
+fn incumbent_cannot_win_by_election() {
     let mut chain = association();
     for (who, node) in [(NOODLE, 20), (TEA, 24)] {
         chain.ok(who, Gov::Stand(chain.node(who, node)).body());
@@ -165,7 +165,7 @@ fn an_incumbent_cannot_win_a_by_election() {
 }
 
 #[test]
-fn an_incumbent_leaves_when_another_member_of_its_group_wins() {
+fn incumbent_yields_to_winner_from_same_group() {
     let mut chain = Chain::listed(&[TEA, NOODLE]).upgraded();
     for who in [TEA, NOODLE] {
         chain.ok(

@@ -3,7 +3,7 @@
 use crate::rewards::{Attestors, Budget, NodeFigures, NodeReward, Registration};
 use crate::tests::fixtures::association::*;
 
-fn utc(year: i32, month: u8, day: u8) -> u64 {
+fn noon_utc_ms(year: i32, month: u8, day: u8) -> u64 {
     let date = time::Date::from_calendar_date(year, month.try_into().unwrap(), day).unwrap();
     date.with_hms(12, 0, 0)
         .unwrap()
@@ -26,9 +26,9 @@ impl Chain {
 }
 
 #[test]
-fn the_allocations_are_released_month_by_month_across_a_leap_year() {
+fn allocations_release_monthly_across_leap_year() {
     let mut chain = Chain::unlisted();
-    chain.pass_until(utc(2027, 8, 31) - 1);
+    chain.pass_until(noon_utc_ms(2027, 8, 31) - 1);
     assert_eq!(
         (
             chain.equity().earning,
@@ -40,7 +40,7 @@ fn the_allocations_are_released_month_by_month_across_a_leap_year() {
     chain.now -= 1;
     chain.ok(COUNCIL, Equity::List.body());
     assert_eq!(
-        [Equity::List.body(), create()].map(|again| chain.code(COUNCIL, again)),
+        [Equity::List.body(), create_wmall()].map(|again| chain.code(COUNCIL, again)),
         [1303, 1301]
     );
 
@@ -71,8 +71,8 @@ fn the_allocations_are_released_month_by_month_across_a_leap_year() {
         let february = if year == 2028 { 29 } else { 28 };
         let day = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][usize::from(number) - 1];
 
-        chain.pass_until(utc(year, number, day) - 9);
-        chain.now = utc(year, number, day) - 2 - chain.sequence;
+        chain.pass_until(noon_utc_ms(year, number, day) - 9);
+        chain.now = noon_utc_ms(year, number, day) - 2 - chain.sequence;
         chain.wait(1);
         assert_eq!(
             balances(&chain),
@@ -108,12 +108,12 @@ fn the_allocations_are_released_month_by_month_across_a_leap_year() {
 }
 
 #[test]
-fn validators_share_each_day_by_attendance_for_ten_years() {
+fn validator_rewards_follow_attendance_for_ten_years() {
     let mut chain = Chain::listed(&[ALICE]);
     let listed_ms = chain.equity().listed_ms.unwrap();
     let total = 100_000_000 * ONE_WMALL;
     for running in [&SEATS[..], &SEATS[..3], &SEATS[..1]] {
-        chain.answer(running);
+        chain.answer_roll_call(running);
         chain.pass(HOUR);
     }
 
@@ -129,7 +129,7 @@ fn validators_share_each_day_by_attendance_for_ten_years() {
     );
 
     chain.pass_until(months_after(listed_ms, 120) - 2 * HOUR);
-    chain.answer(&SEATS);
+    chain.answer_roll_call(&SEATS);
     (0..2).for_each(|_| chain.pass(HOUR));
     assert_eq!(
         SEATS.map(|who| chain.has(who, WMALL)).iter().sum::<u64>(),
@@ -138,7 +138,7 @@ fn validators_share_each_day_by_attendance_for_ten_years() {
 }
 
 #[test]
-fn dividends_follow_the_time_of_holding_and_never_exceed_the_income() {
+fn dividends_are_time_weighted_and_within_income() {
     let mut chain = Chain::listed(&[ALICE, TEA]);
     chain.ok(TEA, lock(4_000_000));
     chain.ok(BOB, withdraw(900_000, "a"));
@@ -192,7 +192,7 @@ fn dividends_follow_the_time_of_holding_and_never_exceed_the_income() {
 
 /// One party is the merchant, its community, the consumer and the only holder.
 #[test]
-fn trading_with_oneself_does_not_pay_under_any_parameters() {
+fn wash_trading_is_never_profitable() {
     for (dividend, buyback, community) in [
         (5000, 2000, 2000),
         (0, 0, 10_000),
@@ -257,7 +257,7 @@ fn trading_with_oneself_does_not_pay_under_any_parameters() {
 }
 
 #[test]
-fn the_trade_budget_is_shared_by_fees() {
+fn trade_budget_is_shared_in_proportion_to_fees() {
     let mut chain = Chain::listed(&[BOB]);
     chain.ok(
         COUNCIL,
@@ -288,7 +288,7 @@ fn the_trade_budget_is_shared_by_fees() {
 }
 
 #[test]
-fn storage_rewards_need_a_threshold_of_attestors_and_verified_bytes() {
+fn storage_rewards_need_attestors_and_verified_bytes() {
     let mut chain = Chain::listed(&[ALICE]);
     chain.ok(BOB, give(treasury(), POINT, FUNDS));
     chain.ok(
@@ -394,7 +394,7 @@ fn storage_rewards_need_a_threshold_of_attestors_and_verified_bytes() {
 }
 
 #[test]
-fn the_largest_reports_are_paid_within_the_limit_of_work() {
+fn largest_reports_are_paid_within_work_limit() {
     let mut chain = Chain::listed(&[ALICE]);
     chain.ok(BOB, give(treasury(), POINT, FUNDS));
     chain.ok(
@@ -450,7 +450,7 @@ fn the_largest_reports_are_paid_within_the_limit_of_work() {
 
     chain.pass(30 * DAY);
     for who in 0..7 {
-        let transaction = chain.by(
+        let transaction = chain.signed_by(
             who,
             Rewards::Report {
                 period: 1,

@@ -18,7 +18,7 @@ const SCALE: i128 = 10_000_000_000;
 const WHOLE: i128 = ONE_WMALL as i128;
 const DAILY_LIMIT: i128 = 4 * WHOLE;
 /// The number of operation kinds that `Model::apply` accepts.
-const KINDS: u8 = 14;
+const OPERATION_KINDS: u8 = 14;
 
 #[derive(Clone, Copy)]
 struct Order {
@@ -32,7 +32,7 @@ struct Order {
 }
 
 #[derive(Clone, Default)]
-struct Ballot {
+struct SpendProposal {
     proposer: u8,
     units: i128,
     quorum: i128,
@@ -41,7 +41,7 @@ struct Ballot {
 }
 
 #[derive(Clone, Copy)]
-enum Due {
+enum ScheduledEvent {
     Split,
     Auction,
     Election,
@@ -57,19 +57,19 @@ struct Model {
     burnt: i128,
     /// Scheduled events and their due times. Events with the same time run in the order they were
     /// scheduled.
-    queue: Vec<(u64, Due)>,
+    queue: Vec<(u64, ScheduledEvent)>,
     orders: Vec<Order>,
     /// The time, the price and the units of each auction.
     trades: Vec<(u64, i128, i128)>,
     /// Units traded with the treasury, by side (true for a bid) and day.
-    used: BTreeMap<(bool, u64), i128>,
+    treasury_volume: BTreeMap<(bool, u64), i128>,
     locked: BTreeMap<u8, i128>,
     /// The owner and the units of each unlock, and when they return.
     unlocks: Vec<(u8, i128, u64)>,
     votes_until: u64,
-    ballots: Vec<Ballot>,
+    proposals: Vec<SpendProposal>,
     /// The dividends that have not accrued yet, and the time by which all of them will have.
-    pending: (f64, u64),
+    pending_dividends: (f64, u64),
     accrued: BTreeMap<u8, f64>,
 }
 
@@ -160,7 +160,7 @@ fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
 }
 
 impl Model {
-    fn has(&self, who: u8, asset: AssetId) -> i128 {
+    fn balance(&self, who: u8, asset: AssetId) -> i128 {
         self.balances.get(&(who, asset)).copied().unwrap_or(0)
     }
 
@@ -172,7 +172,7 @@ impl Model {
         (*balance >= 0).then_some(())
     }
 
-    fn pay(&mut self, (from, to): (u8, u8), asset: AssetId, units: i128) -> Option<()> {
+    fn pay(&mut self, from: u8, to: u8, asset: AssetId, units: i128) -> Option<()> {
         self.add(from, asset, -units)
             .and(self.add(to, asset, units))
     }
@@ -184,7 +184,7 @@ impl Model {
     }
 
     /// Returns the mean price of this hour and the 24 before it, if a whole WMALL has traded.
-    fn reference(&self) -> Option<i128> {
+    fn reference_price(&self) -> Option<i128> {
         let recent = || {
             self.trades
                 .iter()
@@ -199,14 +199,16 @@ impl Model {
         })
     }
 
-    fn call_auction(&mut self) {
+    fn schedule_auction(&mut self) {
         if !self
             .queue
             .iter()
-            .any(|(at, due)| matches!(due, Due::Auction) && *at > self.now)
+            .any(|(at, due)| matches!(due, ScheduledEvent::Auction) && *at > self.now)
         {
-            self.queue
-                .push(((self.now + 1).next_multiple_of(MINUTE), Due::Auction));
+            self.queue.push((
+                (self.now + 1).next_multiple_of(MINUTE),
+                ScheduledEvent::Auction,
+            ));
         }
     }
 
@@ -224,11 +226,11 @@ impl Model {
         }
     }
 
-    fn auction(&mut self) -> Option<()> {
+    fn run_auction(&mut self) -> Option<()> {
         let mut all = self.orders.clone();
-        let held = self.has(BUYBACK, POINT);
+        let held = self.balance(BUYBACK, POINT);
         let price = self
-            .reference()
+            .reference_price()
             .map(|mean| mean * 102 / 100)
             .filter(|_| held > 0);
         all.extend(price.map(|price| Order {
@@ -280,34 +282,35 @@ impl Model {
         Some(())
     }
 
-    fn run(&mut self, due: Due) {
+    fn run(&mut self, due: ScheduledEvent) {
         let now = self.now;
         match due {
-            Due::Auction => _ = self.auction(),
-            Due::Split => {
-                let units = self.has(INCOME, POINT);
+            ScheduledEvent::Auction => _ = self.run_auction(),
+            ScheduledEvent::Split => {
+                let units = self.balance(INCOME, POINT);
                 self.add(INCOME, POINT, -(units / 2));
-                self.pay((INCOME, BUYBACK), POINT, units / 5);
-                self.pay((INCOME, TREASURY), POINT, units - units / 2 - units / 5);
-                self.pending = (self.pending.0 + (units / 2) as f64, now + DAY);
+                self.pay(INCOME, BUYBACK, POINT, units / 5);
+                self.pay(INCOME, TREASURY, POINT, units - units / 2 - units / 5);
+                self.pending_dividends = (self.pending_dividends.0 + (units / 2) as f64, now + DAY);
 
-                if self.has(BUYBACK, POINT) > 0 && self.orders.iter().any(|order| !order.is_bid) {
-                    self.call_auction();
+                if self.balance(BUYBACK, POINT) > 0 && self.orders.iter().any(|order| !order.is_bid)
+                {
+                    self.schedule_auction();
                 }
-                self.queue.push((now + DAY, Due::Split));
+                self.queue.push((now + DAY, ScheduledEvent::Split));
             }
-            Due::Election => {
+            ScheduledEvent::Election => {
                 self.votes_until = self.votes_until.max(now + 7 * DAY);
-                self.queue.push((now + 180 * DAY, Due::Election));
+                self.queue.push((now + 180 * DAY, ScheduledEvent::Election));
             }
-            Due::Tally(index) => {
-                let Ballot {
+            ScheduledEvent::Tally(index) => {
+                let SpendProposal {
                     proposer,
                     units,
                     quorum,
                     until,
                     votes,
-                } = self.ballots[index].clone();
+                } = self.proposals[index].clone();
                 let sum = |choice| {
                     votes
                         .values()
@@ -324,13 +327,13 @@ impl Model {
                 );
                 self.queue.extend(
                     (has_quorum && sum(true) > sum(false))
-                        .then_some((until + 2 * DAY, Due::Spend(units))),
+                        .then_some((until + 2 * DAY, ScheduledEvent::Spend(units))),
                 );
             }
-            Due::Spend(units) if self.has(TREASURY, POINT) >= units => {
-                _ = self.pay((TREASURY, BOB), POINT, units)
+            ScheduledEvent::Spend(units) if self.balance(TREASURY, POINT) >= units => {
+                _ = self.pay(TREASURY, BOB, POINT, units)
             }
-            Due::Spend(_) => {}
+            ScheduledEvent::Spend(_) => {}
         }
     }
 
@@ -341,11 +344,11 @@ impl Model {
                 .iter()
                 .filter(|unlock| unlock.0 == who)
                 .map(|unlock| unlock.1);
-            self.has(who, WMALL) + self.locked.get(&who).unwrap_or(&0) + unlocking.sum::<i128>()
+            self.balance(who, WMALL) + self.locked.get(&who).unwrap_or(&0) + unlocking.sum::<i128>()
         };
         let shares = TRADERS.map(earning);
-        let (pending, until) = self.pending;
-        let total = (shares.iter().sum::<i128>() + self.has(VESTED, WMALL)) as f64;
+        let (pending, until) = self.pending_dividends;
+        let total = (shares.iter().sum::<i128>() + self.balance(VESTED, WMALL)) as f64;
         let released = if now >= until {
             pending
         } else {
@@ -356,7 +359,7 @@ impl Model {
         }
 
         self.now = now;
-        self.pending.0 = pending - released;
+        self.pending_dividends.0 = pending - released;
         let vested = Allocation::ALL[..7]
             .iter()
             .map(|allocation| i128::from(allocation.due(self.listed, now)));
@@ -391,13 +394,16 @@ impl Model {
             order.units
         };
         self.orders.push(Order { held, ..order });
-        self.call_auction();
+        self.schedule_auction();
         self.add(order.who, if order.is_bid { POINT } else { WMALL }, -held)
     }
 
     fn trade_with_treasury(&mut self, who: u8, is_bid: bool, units: i128) -> Option<()> {
-        let mean = self.reference()?;
-        let used = self.used.entry((is_bid, self.now / DAY)).or_default();
+        let mean = self.reference_price()?;
+        let used = self
+            .treasury_volume
+            .entry((is_bid, self.now / DAY))
+            .or_default();
         *used += units;
         (*used <= DAILY_LIMIT).then_some(())?;
 
@@ -405,8 +411,8 @@ impl Model {
             true => (who, TREASURY, cost(units, mean * 102 / 100)),
             false => (TREASURY, who, units * (mean * 98 / 100) / SCALE),
         };
-        self.pay((buyer, seller), POINT, value)
-            .and(self.pay((seller, buyer), WMALL, units))
+        self.pay(buyer, seller, POINT, value)
+            .and(self.pay(seller, buyer, WMALL, units))
     }
 
     fn lock(&mut self, who: u8, units: i128) -> Option<()> {
@@ -424,20 +430,21 @@ impl Model {
 
     fn propose(&mut self, proposer: u8, units: i128) -> Option<()> {
         let open = self
-            .ballots
+            .proposals
             .iter()
             .filter(|open| open.proposer == proposer && open.until > self.now)
             .count();
         let until = self.now + 7 * DAY;
         let quorum = ((self.weight(TEA) + self.weight(NOODLE) + 4) / 5).max(1);
 
-        self.queue.push((until, Due::Tally(self.ballots.len())));
-        self.ballots.push(Ballot {
+        self.queue
+            .push((until, ScheduledEvent::Tally(self.proposals.len())));
+        self.proposals.push(SpendProposal {
             proposer,
             units,
             quorum,
             until,
-            ..Ballot::default()
+            ..SpendProposal::default()
         });
         self.votes_until = self.votes_until.max(until);
         self.add(proposer, WMALL, -1000 * WHOLE)
@@ -490,10 +497,10 @@ impl Model {
             }
             5 => {
                 let last = chain.orders(who).pop();
-                let is_it = |order: &Order| {
+                let is_last_order = |order: &Order| {
                     order.who == who && Some(order.until) == last.map(|last| last.until_ms)
                 };
-                let found = self.orders.iter().position(is_it);
+                let found = self.orders.iter().position(is_last_order);
                 self.close_orders(|index, _| Some(index) == found);
                 (
                     Market::Cancel {
@@ -512,8 +519,9 @@ impl Model {
                     asset: POINT,
                     units: amount / 99,
                 };
-                let outcome = self.pay((who, other), WMALL, units * 300_000).and(self.pay(
-                    (other, who),
+                let outcome = self.pay(who, other, WMALL, units * 300_000).and(self.pay(
+                    other,
+                    who,
                     POINT,
                     units / 99,
                 ));
@@ -528,7 +536,7 @@ impl Model {
             }
             7 => (
                 give(income_account(), POINT, amount / 50),
-                self.pay((who, INCOME), POINT, units / 50),
+                self.pay(who, INCOME, POINT, units / 50),
             ),
             8 => {
                 let limit = if is_bid { u64::MAX } else { 0 };
@@ -552,8 +560,8 @@ impl Model {
                     .unwrap();
                 let share_left = stream.until_ms.saturating_sub(self.now) as f64
                     / stream.until_ms.saturating_sub(stream.from_ms).max(1) as f64;
-                let carried =
-                    (stream.pending as f64 * share_left - self.pending.0).clamp(0.0, 10.0);
+                let carried = (stream.pending as f64 * share_left - self.pending_dividends.0)
+                    .clamp(0.0, 10.0);
                 assert!(
                     (-3.0..3.0 + carried).contains(&(self.accrued[&who] - units as f64)),
                     "{units} of {}",
@@ -588,10 +596,10 @@ impl Model {
             12 => {
                 let weight = self.weight(who);
                 let now = self.now;
-                let id = self.ballots.len();
+                let id = self.proposals.len();
                 let approves = random[5] > 60;
                 let open = self
-                    .ballots
+                    .proposals
                     .last_mut()
                     .filter(|open| now < open.until && weight > 0);
                 (
@@ -616,7 +624,7 @@ impl Model {
     }
 
     fn accounts() -> impl Iterator<Item = (u8, AccountId, AssetId)> {
-        let of_modules = [
+        let module_owned = [
             (INCOME, income_account()),
             (BUYBACK, pot(15, "buyback")),
             (TREASURY, treasury()),
@@ -625,7 +633,7 @@ impl Model {
             .into_iter()
             .chain([BROKER])
             .map(|who| (who, account(who)))
-            .chain(of_modules);
+            .chain(module_owned);
         all.flat_map(|(who, id)| [POINT, WMALL].map(|asset| (who, id, asset)))
     }
 }
@@ -666,10 +674,10 @@ fn random_histories_match_the_model() {
             now: chain.time(),
             listed,
             balances,
-            queue: vec![(listed + DAY, Due::Split)],
+            queue: vec![(listed + DAY, ScheduledEvent::Split)],
             ..Model::default()
         };
-        model.run(Due::Election);
+        model.run(ScheduledEvent::Election);
 
         for step in 0..600u64 {
             let random = *blake3::hash(&encode(&(seed, step))).as_bytes();
@@ -680,10 +688,10 @@ fn random_histories_match_the_model() {
             chain.wait(1);
             model.advance(chain.time() + 1);
 
-            let kind = random[1] % KINDS;
+            let kind = random[1] % OPERATION_KINDS;
             let mut next = model.clone();
             let (signers, body, outcome) = next.apply(&chain, kind, random);
-            let code = chain.jointly(&signers, body);
+            let code = chain.run_with_signers(&signers, body);
             let place = format!("seed {seed}, step {step}, kind {kind}");
             assert_eq!(code == 0, outcome.is_some(), "{place}: code {code}");
             if code == 0 {
@@ -694,7 +702,7 @@ fn random_histories_match_the_model() {
             for (who, id, asset) in Model::accounts() {
                 assert_eq!(
                     i128::from(chain.held(&id, asset)),
-                    model.has(who, asset),
+                    model.balance(who, asset),
                     "{place}: {asset} of {who}"
                 );
             }
@@ -708,7 +716,7 @@ fn random_histories_match_the_model() {
 
     assert_eq!(
         seen.len(),
-        usize::from(KINDS),
+        usize::from(OPERATION_KINDS),
         "only these operations ever succeeded: {seen:?}"
     );
 }

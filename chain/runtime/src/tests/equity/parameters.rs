@@ -11,7 +11,7 @@ fn assert_recovers(mut chain: Chain, harm: Body, repair: Body) {
 
     let election = chain.association().election.unwrap().number;
     for ms in [DAY, 9 * DAY, 800 * DAY] {
-        chain.answer(&SEATS);
+        chain.answer_roll_call(&SEATS);
         chain.pass(ms);
     }
 

@@ -16,10 +16,10 @@ impl Chain {
 
 proptest! {
     #[test]
-    fn an_auction_trades_the_most_units_within_every_limit(
+    fn auction_maximises_volume_within_limits(
         all in proptest::collection::vec((any::<bool>(), 1u64..8, 1u64..40), 0..30),
     ) {
-        let quote = |(lot, (is_bid, price, units))| Quote { is_bid, price, units, lot: (lot, [0; 32]) };
+        let quote = |(lot, (is_bid, price, units))| Quote { is_bid, price, units, tiebreaker: (lot, [0; 32]) };
         let quotes = Vec::from_iter((0..).zip(all).map(quote));
         let accepts = |quote: &Quote, price| if quote.is_bid { quote.price >= price } else { quote.price <= price };
         let offered = |is_bid, price| {
@@ -37,7 +37,7 @@ proptest! {
 }
 
 #[test]
-fn the_order_within_a_block_changes_nothing() {
+fn auction_ignores_order_within_block() {
     let mut base = Chain::listed(&TRADERS);
     base.trade_at(10_000);
 
@@ -86,7 +86,7 @@ fn the_order_within_a_block_changes_nothing() {
 }
 
 #[test]
-fn points_trade_with_a_commission_and_the_rest_expires() {
+fn points_order_pays_commission_and_rest_expires() {
     let mut chain = Chain::listed(&TRADERS);
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 1000));
     let order = |side, units, ticks, (broker, bps)| {
@@ -155,7 +155,7 @@ fn points_trade_with_a_commission_and_the_rest_expires() {
 }
 
 #[test]
-fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
+fn full_book_keeps_best_orders_and_still_clears() {
     let crowd = Vec::from_iter(31..64);
     let mut chain = Chain::listed(&crowd);
     crowd
@@ -185,7 +185,7 @@ fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
     }
 
     let better = terms(Side::Buy, 2, 12_000);
-    let fleeting = Market::Place {
+    let short_lived = Market::Place {
         terms: better,
         valid_for_ms: 1,
         reference: String::new(),
@@ -193,7 +193,7 @@ fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
     .body();
     assert_eq!(
         [
-            fleeting,
+            short_lived,
             place(Terms {
                 units: ONE_WMALL,
                 ..better
@@ -233,7 +233,7 @@ fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
 }
 
 #[test]
-fn a_swap_needs_both_signatures_and_moves_both_assets_or_none() {
+fn swap_needs_both_signatures_and_is_atomic() {
     let mut chain = Chain::listed(&[ALICE]);
     let swap = |units| {
         let give = Quantity {
@@ -256,12 +256,12 @@ fn a_swap_needs_both_signatures_and_moves_both_assets_or_none() {
     assert_eq!(chain.code(ALICE, swap(5)), 1506);
     let sponsored = Unsigned {
         fee_payer: Some(account(BOB)),
-        ..chain.by(ALICE, swap(5)).unsigned
+        ..chain.signed_by(ALICE, swap(5)).unsigned
     };
     assert_eq!(chain.one(signed(sponsored, &[ALICE, BOB])), Ok((1506, 0)));
 
     assert_eq!(
-        [FUNDS + 1, 5, 5].map(|units| chain.jointly(&[ALICE, BOB], swap(units))),
+        [FUNDS + 1, 5, 5].map(|units| chain.run_with_signers(&[ALICE, BOB], swap(units))),
         [Code::TooLittle as u16, 0, 0]
     );
     assert_eq!(
@@ -271,7 +271,7 @@ fn a_swap_needs_both_signatures_and_moves_both_assets_or_none() {
 }
 
 #[test]
-fn the_buyback_and_the_treasury_stay_near_recent_prices() {
+fn buyback_and_treasury_stay_near_recent_prices() {
     let mut chain = Chain::listed(&TRADERS);
     let trade = |side, whole: u64, limit| {
         Market::TradeWithTreasury {
@@ -333,7 +333,7 @@ fn the_buyback_and_the_treasury_stay_near_recent_prices() {
 }
 
 #[test]
-fn only_its_owner_cancels_an_order_and_gets_its_funds_back() {
+fn only_owner_cancels_order_and_is_refunded() {
     let mut chain = Chain::listed(&TRADERS);
     chain.ok(ALICE, place(terms(Side::Buy, 1, 10_000)));
     let cancel = Market::Cancel {

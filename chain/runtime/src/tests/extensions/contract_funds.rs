@@ -5,7 +5,7 @@ use crate::contracts::{self, Act as Contracts, Funds, account_of};
 use crate::tests::fixtures::upgrades::*;
 
 #[test]
-fn module_accounts_take_only_what_can_leave() {
+fn module_accounts_reject_unrecoverable_funds() {
     let mut chain = Chain::with_shops().upgraded();
     chain.ok(TEA, deploy_stamp_card());
     let mut chain = chain.upgraded_to(5);
@@ -72,7 +72,7 @@ fn owner_sees_payers_and_returns_only_their_payments() {
         .into_iter()
         .for_each(|who| chain.ok(who, fund()));
 
-    let buying = chain.by(
+    let buying = chain.signed_by(
         ALICE,
         send(
             call(1, "buy", &[&account(TEA).address()], 100),

@@ -80,7 +80,7 @@ impl Chain {
 }
 
 #[test]
-fn a_contract_awards_only_as_staff_and_within_its_limit() {
+fn contract_awards_only_as_staff_within_limit() {
     let mut chain = Chain::with_contracts();
     let buy = |reference| send(call(1, "buy", &[], 10), 60_000, reference);
     (0..2).for_each(|_| chain.ok(ALICE, buy("a")));
@@ -151,7 +151,7 @@ fn a_contract_awards_only_as_staff_and_within_its_limit() {
 }
 
 #[test]
-fn a_misbehaving_contract_fails_only_its_own_transaction() {
+fn faulty_contract_fails_only_its_transaction() {
     let mut chain = Chain::with_contracts();
     for (call, result) in [
         (call(2, "spin", &[], 5), "over_limit"),
@@ -187,7 +187,7 @@ fn a_misbehaving_contract_fails_only_its_own_transaction() {
 }
 
 #[test]
-fn a_call_pays_for_its_limit_and_its_trial_has_the_exact_work() {
+fn call_pays_for_limit_and_trial_work_is_exact() {
     let mut chain = Chain::with_contracts();
     chain.ok(GATEWAY, attest(CAROL, 1, "first"));
 
@@ -197,11 +197,11 @@ fn a_call_pays_for_its_limit_and_its_trial_has_the_exact_work() {
     chain.ok(CAROL, send(stamps.clone(), work, ""));
 
     let before = chain.allowance(CAROL);
-    let dear = send(stamps, MAX_LIMIT, "repeated");
-    (0..4).for_each(|_| chain.ok(CAROL, dear.clone()));
+    let expensive = send(stamps, MAX_LIMIT, "repeated");
+    (0..4).for_each(|_| chain.ok(CAROL, expensive.clone()));
     assert_eq!((before, before - chain.allowance(CAROL)), (253, 4 * 61 + 1));
 
-    let unpayable = chain.by(CAROL, dear.clone());
+    let unpayable = chain.signed_by(CAROL, expensive.clone());
     let admission = wmall_ledger::would_skip(
         &Modules,
         &chain.state,
@@ -209,11 +209,11 @@ fn a_call_pays_for_its_limit_and_its_trial_has_the_exact_work() {
         wmall_rbft::Time(chain.time()),
     );
     assert_eq!(admission, Ok(Some(Skipped::NotPermitted)));
-    chain.fails(CAROL, dear, "no_allowance");
+    chain.fails(CAROL, expensive, "no_allowance");
 }
 
 #[test]
-fn an_approved_script_counts_damped_weights_and_its_failure_returns_the_deposit() {
+fn poll_damps_weights_and_refunds_on_failure() {
     let mut chain = Chain::listed(&[TEA, NOODLE, BROKER]).upgraded();
     chain.ok(TEA, deploy(code!("ranked-choice"), &[]));
     chain.ok(TEA, deploy(code!("misbehave"), &[]));
@@ -295,7 +295,7 @@ fn an_approved_script_counts_damped_weights_and_its_failure_returns_the_deposit(
 }
 
 #[test]
-fn ranked_choice_counts_the_most_ballots_within_its_limit() {
+fn ranked_choice_counts_max_ballots_within_limit() {
     let mut chain = Chain::listed(&[TEA]).upgraded();
     chain.ok(TEA, deploy(code!("ranked-choice"), &[]));
     chain.ok(

@@ -95,7 +95,7 @@ impl Chain {
     }
 
     /// Has `TEA` send WMALL to the EVM chain. Returns the transfer, or `None` if it was rejected.
-    pub(crate) fn sent(&mut self, units: u64) -> Option<Outbound> {
+    pub(crate) fn send_to_evm(&mut self, units: u64) -> Option<Outbound> {
         let from = self.bridge().transfers;
         self.code(TEA, send(units));
         self.ask::<Vec<OpenTransfer>>("evm", json!({ "open": { "from": from } }))
@@ -105,10 +105,10 @@ impl Chain {
 }
 
 #[test]
-fn a_refund_needs_a_quorum_and_a_block_past_the_deadline() {
+fn refund_needs_quorum_and_block_past_deadline() {
     let mut chain = Chain::bridged();
     let before = chain.has(TEA, WMALL);
-    let Outbound { id, deadline_s, .. } = chain.sent(90).unwrap();
+    let Outbound { id, deadline_s, .. } = chain.send_to_evm(90).unwrap();
 
     [1, 11]
         .into_iter()
@@ -146,11 +146,11 @@ fn a_refund_needs_a_quorum_and_a_block_past_the_deadline() {
 }
 
 #[test]
-fn burns_are_released_once_within_the_daily_limit_and_an_odd_one_blocks_no_other() {
+fn burns_release_once_within_limit_despite_bad_burn() {
     let mut chain = Chain::bridged();
-    let first = chain.sent(LIMIT).unwrap().id;
+    let first = chain.send_to_evm(LIMIT).unwrap().id;
     chain.pass(DAY);
-    let second = chain.sent(LIMIT).unwrap().id;
+    let second = chain.send_to_evm(LIMIT).unwrap().id;
 
     let all = [
         Burnt {
@@ -278,7 +278,7 @@ proptest! {
         for (kind, number) in steps.into_iter().chain(settle) {
             let now_s = chain.time() / 1000;
             match kind {
-                0 => transfers.extend(chain.sent(number).map(|sent| (sent, false))),
+                0 => transfers.extend(chain.send_to_evm(number).map(|sent| (sent, false))),
                 1 => if let Some((sent, is_minted)) = transfers.iter_mut().find(|(sent, is_minted)| !is_minted && now_s <= sent.deadline_s) {
                     *is_minted = true;
                     supply += sent.units;

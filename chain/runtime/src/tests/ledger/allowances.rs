@@ -9,7 +9,7 @@ fn restricted() -> Chain {
 }
 
 #[test]
-fn an_award_can_be_spent_and_passed_on_without_a_permit() {
+fn award_is_spent_and_passed_on_without_permit() {
     let mut chain = Chain::consortium().with("ledger.restricted", 1);
     chain.ok(TEA, award(TEA, "sale", wallet(CAROL), 500));
     let mut chain = chain.upgraded();
@@ -28,8 +28,8 @@ fn an_award_can_be_spent_and_passed_on_without_a_permit() {
     chain.ok(TEA, award(TEA, "second", wallet(CAROL), 1));
     assert_eq!(chain.allowance(CAROL), 256);
 
-    chain.ok(TEA, offer(TEA, 1, 43));
-    chain.ok(43, accept(TEA));
+    chain.ok(TEA, offer_link(TEA, 1, 43));
+    chain.ok(43, accept_link(TEA));
 
     chain.fails(
         CAROL,
@@ -102,7 +102,7 @@ fn cashing_out_needs_no_allowance_and_sponsors_have_a_quota() {
 }
 
 #[test]
-fn work_costs_allowance_and_fees_also_if_the_transaction_fails() {
+fn failed_transaction_still_pays_for_work() {
     let many = |asset, last| {
         Act::Transfer {
             asset,
@@ -129,14 +129,14 @@ fn work_costs_allowance_and_fees_also_if_the_transaction_fails() {
     for (last, max_fee, expected) in [(1, 9, (0, 8)), (u64::MAX, 9, (20, 8)), (1, 5, (1, 4))] {
         let unsigned = Unsigned {
             max_fee,
-            ..chain.by(ALICE, many(POINT, last)).unsigned
+            ..chain.signed_by(ALICE, many(POINT, last)).unsigned
         };
         assert_eq!(chain.one(signed(unsigned, &[ALICE])), Ok(expected));
     }
 }
 
 #[test]
-fn a_bridge_is_exempt_only_towards_the_senders_own_address() {
+fn bridge_exempts_only_sends_to_own_address() {
     use crate::channels::{Act as Bridge, Side::Lock};
 
     let mut chain = restricted().with("ledger.allowance", 0);

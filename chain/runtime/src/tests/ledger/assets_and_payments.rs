@@ -21,7 +21,7 @@ pub(crate) const FEES: FeeRule = FeeRule {
 const TEA: AssetId = AssetId(1);
 
 /// Returns the genesis of a chain that starts at protocol 2.
-pub(crate) fn second(fees: FeeRule) -> Genesis {
+pub(crate) fn protocol_2_genesis(fees: FeeRule) -> Genesis {
     Genesis {
         version: Genesis::version_for(2),
         ..genesis(fees)
@@ -116,7 +116,13 @@ pub(crate) fn any_act((to, units, kind): (u8, u64, u8), now: u64) -> Body {
 
 impl Chain {
     /// Signs `body` with the sender's next nonce plus `ahead`.
-    pub(crate) fn next(&self, sender: AccountId, ahead: u64, by: &[u8], body: Body) -> Transaction {
+    pub(crate) fn sign_next(
+        &self,
+        sender: AccountId,
+        ahead: u64,
+        signers: &[u8],
+        body: Body,
+    ) -> Transaction {
         let nonce = Reader(&self.state)
             .account(&sender)
             .unwrap()
@@ -127,18 +133,18 @@ impl Chain {
                 max_fee: 50,
                 ..self.act(0, nonce + ahead, body)
             },
-            by,
+            signers,
         )
     }
 
     pub(crate) fn send(&mut self, who: u8, body: Body) -> u16 {
-        self.one(self.next(account(who), 0, &[who], body))
+        self.one(self.sign_next(account(who), 0, &[who], body))
             .unwrap()
             .0
     }
 
     pub(crate) fn decision(&self, act: &Decision) -> Transaction {
-        self.next(council(), 0, &[30, 31], act.body())
+        self.sign_next(council(), 0, &[30, 31], act.body())
     }
 
     fn decide(&mut self, act: &Decision) -> u16 {
@@ -167,7 +173,7 @@ impl Chain {
 }
 
 #[test]
-fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
+fn upgrade_needs_all_validators_and_new_epoch() {
     let mut chain = Chain::free();
     let permit = Decision::Permit {
         account: account(1),
@@ -263,11 +269,12 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
 }
 
 #[test]
-fn a_reference_counts_once_per_sender() {
-    let mut chain = Chain::of(&second(FeeRule::FREE));
+fn reference_counts_once_per_sender() {
+    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
     assert_eq!(chain.send(1, pay(2, 5000, "a")), Code::TooLittle as u16);
 
-    let [first, retry] = [0, 1].map(|ahead| chain.next(account(1), ahead, &[1], pay(2, 5, "a")));
+    let [first, retry] =
+        [0, 1].map(|ahead| chain.sign_next(account(1), ahead, &[1], pay(2, 5, "a")));
     let id = first.unsigned.id();
     let Outcome::Done(repeated) = chain.run(vec![first, retry]).outcomes.remove(1) else {
         unreachable!()
@@ -302,8 +309,8 @@ fn a_reference_counts_once_per_sender() {
 }
 
 #[test]
-fn a_hold_is_captured_voided_or_expires_once() {
-    let mut chain = Chain::of(&second(FeeRule::FREE));
+fn hold_is_captured_voided_or_expires_once() {
+    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
     for duration in [500, 500, 9] {
         assert_eq!(chain.send(1, hold(2, 100, duration)), 0);
     }
@@ -330,7 +337,7 @@ fn a_hold_is_captured_voided_or_expires_once() {
     );
 
     assert_eq!(chain.run(vec![]).wake_at, Some(Time(NOW + 12)));
-    let done = chain.run(vec![chain.next(account(2), 0, &[2], capture(3, 1))]);
+    let done = chain.run(vec![chain.sign_next(account(2), 0, &[2], capture(3, 1))]);
     let [Outcome::Done(late), Outcome::Done(expiry)] = &done.outcomes[..] else {
         panic!("{done:?}")
     };
@@ -350,8 +357,8 @@ fn a_hold_is_captured_voided_or_expires_once() {
 }
 
 #[test]
-fn the_terms_of_an_asset_bind_every_module() {
-    let mut chain = Chain::of(&second(FeeRule::FREE));
+fn asset_terms_bind_every_module() {
+    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
     let issue = |units| {
         Act::Issue {
             asset: TEA,
@@ -441,8 +448,8 @@ fn the_terms_of_an_asset_bind_every_module() {
 }
 
 #[test]
-fn no_account_lies_in_the_range_of_a_table() {
-    let mut chain = Chain::of(&second(FeeRule::FREE));
+fn account_ids_in_table_ranges_are_rejected() {
+    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
     let tables = [
         wmall_ledger::asset_key(POINTS),
         Table::<(), u8>::new(99, "future").key(&()),
@@ -472,16 +479,16 @@ fn no_account_lies_in_the_range_of_a_table() {
 }
 
 #[test]
-fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
+fn restricted_chain_needs_fee_sponsor_or_permit() {
     let restricted = sections(json!({ "ledger": { "restricted": 1 } }));
-    let mut chain = Chain::launched(&second(FeeRule::FREE), &restricted);
+    let mut chain = Chain::launched(&protocol_2_genesis(FeeRule::FREE), &restricted);
     let record = Record {
         topic: "t".into(),
         data: vec![],
     }
     .body();
     let assert_skipped = |chain: &mut Chain, body: Body| {
-        let transaction = chain.next(account(10), 0, &[10], body);
+        let transaction = chain.sign_next(account(10), 0, &[10], body);
         assert_eq!(
             would_skip(&Modules, &chain.state, &transaction, Time(NOW)),
             Ok(Some(Skipped::NotPermitted))
@@ -521,7 +528,7 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
         );
         assert_eq!(
             chain
-                .one(chain.next(account(10), 0, &[10], record.clone()))
+                .one(chain.sign_next(account(10), 0, &[10], record.clone()))
                 .is_ok(),
             permitted
         );
@@ -542,7 +549,7 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
     chain.epoch = Epoch(1);
     assert_eq!(chain.send(10, record.clone()), 0);
 
-    let mut chain = Chain::launched(&second(FEES), &restricted);
+    let mut chain = Chain::launched(&protocol_2_genesis(FEES), &restricted);
     assert_eq!(
         (chain.send(1, transfer(10, 9)), chain.send(10, record)),
         (0, 0)
@@ -565,7 +572,7 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
 }
 
 #[test]
-fn invalid_sections_are_rejected_with_their_place() {
+fn invalid_section_errors_name_the_location() {
     for (section, reason) in [
         (json!({ "ledger": { "restricted": 2 } }), "between 0 and 1"),
         (json!({ "ledger": { "restrict": 1 } }), "[modules.ledger]"),
@@ -582,9 +589,13 @@ fn invalid_sections_are_rejected_with_their_place() {
             "cap",
         ),
     ] {
-        let error = crate::launch(&second(FEES), &sections(section), &BTreeMap::new())
-            .unwrap_err()
-            .to_string();
+        let error = crate::launch(
+            &protocol_2_genesis(FEES),
+            &sections(section),
+            &BTreeMap::new(),
+        )
+        .unwrap_err()
+        .to_string();
         assert!(error.contains(reason), "{error}");
     }
 
@@ -602,7 +613,7 @@ fn invalid_sections_are_rejected_with_their_place() {
 /// holding.
 fn statement(
     chain: &Chain,
-    of: AccountId,
+    owner: AccountId,
     history: &[Served],
 ) -> Result<Vec<crate::Change>, crate::BadStatement> {
     let none = Holding {
@@ -611,20 +622,24 @@ fn statement(
         entries: 0,
         head: [0; 32],
     };
-    let holding =
-        |state: &BTreeMap<_, _>| Reader(state).holding(&of, POINTS).unwrap().unwrap_or(none);
+    let holding = |state: &BTreeMap<_, _>| {
+        Reader(state)
+            .holding(&owner, POINTS)
+            .unwrap()
+            .unwrap_or(none)
+    };
     let is_indexed = |served: &&Served| {
         served
             .transaction
             .as_ref()
-            .is_some_and(|transaction| crate::accounts(&transaction.unsigned).contains(&of))
+            .is_some_and(|transaction| crate::accounts(&transaction.unsigned).contains(&owner))
             || served
                 .receipt
                 .ledger_events()
-                .any(|event| event.accounts().contains(&of))
+                .any(|event| event.accounts().contains(&owner))
     };
 
-    let mut statement = Statement::new(of, POINTS, holding(&genesis(FEES).state().unwrap()));
+    let mut statement = Statement::new(owner, POINTS, holding(&genesis(FEES).state().unwrap()));
     statement.add_all(history.iter().filter(is_indexed).cloned().collect())?;
     statement.finish(Time(chain.now + chain.sequence), &holding(&chain.state))
 }
@@ -638,7 +653,7 @@ proptest! {
         acts in proptest::collection::vec((0u8..3, (0u8..3, 0u64..300, 0u8..13)), 1..60),
         upgraded_at in 0usize..6,
     ) {
-        let mut chain = Chain::of(&if upgraded_at == 0 { second(FEES) } else { genesis(FEES) });
+        let mut chain = Chain::of(&if upgraded_at == 0 { protocol_2_genesis(FEES) } else { genesis(FEES) });
         let mut history = Vec::new();
 
         for (number, block) in (1..).zip(acts.chunks(5)) {
@@ -650,7 +665,7 @@ proptest! {
             let time = Time(chain.now + chain.sequence + 1);
             let transactions = Vec::from_iter(block.iter().enumerate().map(|(at, (from, act))| {
                 let ahead = block[..at].iter().filter(|(earlier, _)| earlier == from).count() as u64;
-                chain.next(account(*from), ahead, &[*from], any_act(*act, time.0))
+                chain.sign_next(account(*from), ahead, &[*from], any_act(*act, time.0))
             }));
             let mut sent = transactions.clone().into_iter();
             for outcome in chain.run(transactions).outcomes {

@@ -4,7 +4,7 @@ use wmall_ledger::{
     BLOCK_WORK, Context, Fault, HoldTerms, Position, Runtime, TRANSACTION_WORK, Table, held,
 };
 
-use super::assets_and_payments::second;
+use super::assets_and_payments::protocol_2_genesis;
 use crate::tests::*;
 
 const OWN: Table<Position, u8> = Table::new(99, "own");
@@ -32,7 +32,7 @@ impl Runtime for Rogue {
 
 /// Returns the result codes of a block with one transaction of `module`, which accounts 1 and 2 sign.
 fn codes(chain: &mut Chain, module: u16, action: Action) -> Vec<u16> {
-    let transaction = chain.next(
+    let transaction = chain.sign_next(
         account(1),
         0,
         &[1, 2],
@@ -63,7 +63,7 @@ fn take(context: &mut Context<'_, '_>, from: AccountId) {
 
 #[test]
 fn module_cannot_write_foreign_tables_or_debit_non_signers() {
-    let mut chain = Chain::of(&second(FeeRule::FREE));
+    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
     let forbidden: [Action; 11] = [
         |context| take(context, account(3)),
         |context| take(context, held()),
@@ -75,8 +75,8 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
         |context| _ = context.burn(&account(3), POINTS, 1),
         |context| _ = context.issue(&account(1), POINTS, 1),
         |context| _ = context.spend_fees(&account(1), POINTS, 0),
-        |context| _ = context.change_seats(rising(0..4)),
-        |context| _ = context.set_keys(rising(5..6), 1),
+        |context| _ = context.change_seats(sorted_keys(0..4)),
+        |context| _ = context.set_keys(sorted_keys(5..6), 1),
         |context| context.write(0, "asset-count", &[], &9u32),
         |context| context.delete(&wmall_ledger::PERMITS, &account(1)),
     ];
@@ -140,13 +140,13 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
 
 #[test]
 fn work_is_limited_per_transaction_and_per_block() {
-    let mut chain = Chain::of(&second(FeeRule::FREE));
+    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
     let endless: Action = |context| {
         context.put(&OWN, &Position(0), &0);
         while context.get(&OWN, &Position(0)).is_some() {}
     };
     let next = |ahead| {
-        chain.next(
+        chain.sign_next(
             account(1),
             ahead,
             &[1],

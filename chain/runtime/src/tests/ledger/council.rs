@@ -44,7 +44,7 @@ fn council_sets_the_validators_of_the_next_epoch() {
     };
 
     let wanted = [20, 21, 22, 25];
-    let other = ready(&chain, 1, 25);
+    let wrong_epoch = ready(&chain, 1, 25);
     let joining = vec![ready(&chain, 0, 25)];
     assert_eq!(
         code(ask(&mut chain, membership(&wanted, joining.clone()), &[30])),
@@ -52,17 +52,17 @@ fn council_sets_the_validators_of_the_next_epoch() {
         "one of three is too few"
     );
 
-    let mut spaced = ready(&chain, 0, 25);
-    spaced = Ready::sign(
+    let mut bad_address = ready(&chain, 0, 25);
+    bad_address = Ready::sign(
         &chain.id,
         Epoch(0),
         "no address".into(),
-        (spaced.key, &Ed25519Signer(key(25))),
+        (bad_address.key, &Ed25519Signer(key(25))),
     );
     for (keys, joining, expected) in [
         (&wanted[..], vec![], Code::NotReady),
-        (&wanted, vec![other], Code::NotReady),
-        (&wanted, vec![spaced], Code::OutOfBounds),
+        (&wanted, vec![wrong_epoch], Code::NotReady),
+        (&wanted, vec![bad_address], Code::OutOfBounds),
         (&wanted[..3], vec![], Code::OutOfBounds),
         (&[20, 21, 22, 22], vec![], Code::OutOfBounds),
     ] {
@@ -101,14 +101,14 @@ fn council_sets_the_validators_of_the_next_epoch() {
         fees,
         ..Parameters::default()
     };
-    let nowhere = FeeRule {
+    let unknown_asset_fees = FeeRule {
         asset: AssetId(9),
         ..fees(1)
     };
 
     for (parameters, expected) in [
         (with(fees(1)), 0),
-        (with(nowhere), Code::OutOfBounds as u16),
+        (with(unknown_asset_fees), Code::OutOfBounds as u16),
         (
             Parameters {
                 checkpoint_interval: 0,

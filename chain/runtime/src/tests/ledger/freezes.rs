@@ -4,7 +4,7 @@ use wmall_ledger::DUE_AT_ONCE;
 
 use crate::evm::{Attestation, OpenTransfer};
 use crate::mall::OrderState;
-use crate::tests::fixtures::shops::{object, order, purchase, step};
+use crate::tests::fixtures::shops::{order, purchase, raise_dispute, step};
 use crate::tests::fixtures::upgrades::*;
 
 const MERCHANTS: [u8; 2] = [TEA, NOODLE];
@@ -48,7 +48,7 @@ fn timers_wait_for_the_end_of_their_own_freeze() {
             Unsigned {
                 valid_until_ms: at_ms,
                 ..chain
-                    .next(account(TEA), ahead, &[TEA], schedule(ALICE))
+                    .sign_next(account(TEA), ahead, &[TEA], schedule(ALICE))
                     .unsigned
             },
             &[TEA],
@@ -71,7 +71,7 @@ fn timers_wait_for_the_end_of_their_own_freeze() {
 }
 
 #[test]
-fn new_key_disputes_a_shipped_order_after_its_deadline() {
+fn new_key_disputes_shipped_order_after_deadline() {
     let mut chain = latest();
     chain.ok(NOODLE, order(purchase(&[("mug", 1)])));
     chain.fulfil(1);
@@ -84,7 +84,10 @@ fn new_key_disputes_a_shipped_order_after_its_deadline() {
         chain.outcome(NOODLE, NEW_KEY, give(account(BOB), POINT, 1)),
         "suspended"
     );
-    assert_eq!(chain.outcome(NOODLE, NEW_KEY, step(1, object())), "ok");
+    assert_eq!(
+        chain.outcome(NOODLE, NEW_KEY, step(1, raise_dispute())),
+        "ok"
+    );
 }
 
 #[test]
@@ -113,7 +116,7 @@ fn upgrade_keeps_a_new_key_and_freezes_the_points() {
 }
 
 #[test]
-fn freeze_outlasts_an_admission_and_extends_a_claim_period() {
+fn freeze_survives_admission_and_extends_claims() {
     let mut chain = latest();
     chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
     chain.ok(COUNCIL, admit(TEA, Role::Merchant));
@@ -126,14 +129,18 @@ fn freeze_outlasts_an_admission_and_extends_a_claim_period() {
     (0..7).for_each(|_| chain.pass(31 * DAY));
     chain.resume(TEA);
 
-    chain.fails(TEA, take_excess(TEA, REQUIRED), "below_required_deposit");
+    chain.fails(
+        TEA,
+        take_excess(TEA, REQUIRED_DEPOSIT),
+        "below_required_deposit",
+    );
     chain.ok(ALICE, sell(TEA, 100));
 }
 
 #[test]
-fn bridge_does_not_approve_the_transfer_of_a_frozen_sender() {
+fn bridge_ignores_approvals_for_frozen_sender() {
     let mut chain = Chain::bridged().upgraded_to(5);
-    let transfer = chain.sent(90).unwrap().id;
+    let transfer = chain.send_to_evm(90).unwrap().id;
     chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
     chain.attest(
         &[50, 51, 52],
@@ -235,7 +242,7 @@ fn new_key_cancels_a_transfer_of_its_frozen_points() {
         units: 100,
         at_ms,
     };
-    let later = chain.by(TEA, later.body());
+    let later = chain.signed_by(TEA, later.body());
     let transaction = later.unsigned.id();
     chain.run(vec![later]);
 
@@ -260,7 +267,7 @@ fn dispute_keeps_time_for_a_ruling_after_a_freeze() {
     let mut chain = latest();
     chain.ok(NOODLE, order(purchase(&[("mug", 1)])));
     chain.fulfil(1);
-    chain.ok(NOODLE, step(1, object()));
+    chain.ok(NOODLE, step(1, raise_dispute()));
 
     chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
     chain.pass(20 * DAY);

@@ -59,7 +59,7 @@ fn nothing_is_encrypted_to_a_replaced_key() {
 }
 
 #[test]
-fn guardians_replace_a_key_after_the_delay_unless_the_owner_objects() {
+fn guardians_replace_key_unless_owner_objects() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(ALICE, guardians(&[BOB, CAROL], 2));
     chain.fails(DAVE, recover(ALICE, NEW_KEY), "not_guardian");
@@ -87,7 +87,7 @@ fn guardians_replace_a_key_after_the_delay_unless_the_owner_objects() {
 }
 
 #[test]
-fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
+fn suspension_stops_thief_until_key_is_replaced() {
     let mut chain = Chain::listed(&[TEA]).upgraded();
     let later = Act::Schedule {
         asset: POINT,
@@ -98,7 +98,7 @@ fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
     .body();
     for body in [
         award(TEA, "gift", wallet(CAROL), 500),
-        offer(TEA, 1, CAROL),
+        offer_link(TEA, 1, CAROL),
         guardians(&[CAROL], 1),
         later,
         place(terms(Side::Sell, 100, 100)),
@@ -123,8 +123,8 @@ fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
     chain.fails(TEA, Recovery::Object.body(), "Suspended");
     for (who, body) in [
         (CAROL, sell(TEA, 500)),
-        (CAROL, accept(TEA)),
-        (TILL, offer(TEA, 2, CAROL)),
+        (CAROL, accept_link(TEA)),
+        (TILL, offer_link(TEA, 2, CAROL)),
     ] {
         chain.fails(who, body, "member_not_active");
     }
@@ -157,7 +157,7 @@ fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
 }
 
 #[test]
-fn an_upgrade_freezes_suspended_members_and_separates_the_right_to_set_rates() {
+fn upgrade_freezes_suspended_and_adds_rates_right() {
     let mut chain = Chain::consortium();
     chain.ok(NOODLE, hire(DAVE, Right::Till, 0));
     chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
@@ -184,7 +184,7 @@ fn an_upgrade_freezes_suspended_members_and_separates_the_right_to_set_rates() {
 }
 
 #[test]
-fn a_new_member_secret_keeps_cards_sales_and_links() {
+fn new_member_secret_keeps_cards_sales_and_links() {
     let mut chain = Chain::consortium().upgraded();
     let rekey = |old, new| {
         Points::Rekey {
@@ -203,24 +203,28 @@ fn a_new_member_secret_keeps_cards_sales_and_links() {
     );
 
     for body in [
-        award(TEA, "sale", number(1), 100),
-        offer(TEA, 1, CAROL),
+        award(TEA, "sale", member_number(1), 100),
+        offer_link(TEA, 1, CAROL),
         rekey(1, 2),
         rekey(1, 2),
-        award(TEA, "sale", number(2), 100),
+        award(TEA, "sale", member_number(2), 100),
         refund,
     ] {
         chain.ok(TEA, body);
     }
     assert_eq!(
-        [1, 2].map(|id| chain.card(TEA, number(id)).balance),
+        [1, 2].map(|id| chain.card(TEA, member_number(id)).balance),
         [0, 80]
     );
 
-    chain.fails(TEA, award(TEA, "sale", number(3), 100), "entry_conflict");
+    chain.fails(
+        TEA,
+        award(TEA, "sale", member_number(3), 100),
+        "entry_conflict",
+    );
     chain.fails(TEA, rekey(2, 1), "out_of_bounds");
 
-    chain.ok(CAROL, accept(TEA));
+    chain.ok(CAROL, accept_link(TEA));
     assert_eq!(chain.has(CAROL, asset(TEA)), 80);
 
     chain.ok(
@@ -234,8 +238,8 @@ fn a_new_member_secret_keeps_cards_sales_and_links() {
             },
         ),
     );
-    chain.ok(TEA, offer(TEA, 3, DAVE));
-    chain.ok(DAVE, accept(TEA));
+    chain.ok(TEA, offer_link(TEA, 3, DAVE));
+    chain.ok(DAVE, accept_link(TEA));
 
     let totals = |chain: &Chain| {
         let at = crate::points::MemberTotals::position(asset(TEA));
@@ -250,7 +254,7 @@ fn a_new_member_secret_keeps_cards_sales_and_links() {
 }
 
 #[test]
-fn an_attestation_is_corrected_and_a_revoked_gateways_money_moves() {
+fn attested_money_can_be_corrected_and_moved() {
     let mut chain = Chain::consortium().upgraded();
     let correct = |units| {
         Reserve::Correct {
@@ -300,7 +304,7 @@ fn an_attestation_is_corrected_and_a_revoked_gateways_money_moves() {
 }
 
 #[test]
-fn a_suspended_seat_sends_only_free_system_transactions() {
+fn suspended_validator_sends_only_free_duties() {
     let mut chain = Chain::consortium().upgraded();
     let seat = SEATS[0];
     chain.ok(COUNCIL, admit(seat, Role::Holder));
@@ -317,7 +321,7 @@ fn a_suspended_seat_sends_only_free_system_transactions() {
 }
 
 #[test]
-fn a_thiefs_market_orders_stay_idle_under_the_new_key() {
+fn thief_market_orders_stay_idle_after_recovery() {
     let mut chain = Chain::listed(&[TEA]).upgraded().with("recovery.delay_s", 1);
     chain.ok(TEA, place(terms(Side::Sell, 100, 100)));
     [set_status(TEA, Status::Suspended), recover(TEA, NEW_KEY)]
@@ -332,7 +336,7 @@ fn a_thiefs_market_orders_stay_idle_under_the_new_key() {
 }
 
 #[test]
-fn the_order_of_a_suspended_buyer_cannot_be_shipped() {
+fn order_of_suspended_buyer_cannot_be_shipped() {
     let mut chain = Chain::with_shops().upgraded();
     chain.ok(COUNCIL, admit(ALICE, Role::Holder));
     chain.ok(ALICE, order(purchase(&[("mug", 1)])));
@@ -373,7 +377,7 @@ fn staff_have_no_permit_from_a_suspended_merchant() {
 }
 
 #[test]
-fn the_council_corrects_an_attestation_whose_money_has_moved() {
+fn council_corrects_attestation_after_money_moved() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(COUNCIL, admit(DAVE, Role::Gateway));
     chain.ok(DAVE, attest(CAROL, 9000, "false"));

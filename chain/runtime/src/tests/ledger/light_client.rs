@@ -88,20 +88,20 @@ fn light_client_verifies_finality_from_the_genesis() {
     }
 
     // Tampering with any part is detected.
-    let lie = |change: fn(&mut FinalReceipt)| {
+    let tamper = |change: fn(&mut FinalReceipt)| {
         let mut found = first.clone();
         change(&mut found);
         check(&client, &found).unwrap_err()
     };
-    assert_eq!(lie(|found| found.receipt.code = 0), NotProven::Receipt);
-    assert_eq!(lie(|found| found.index = 1), NotProven::Receipt);
-    assert_eq!(lie(|found| found.header.time.0 += 1), NotProven::Block);
+    assert_eq!(tamper(|found| found.receipt.code = 0), NotProven::Receipt);
+    assert_eq!(tamper(|found| found.index = 1), NotProven::Receipt);
+    assert_eq!(tamper(|found| found.header.time.0 += 1), NotProven::Block);
     assert_eq!(
-        lie(|found| found.checkpoint.checkpoint.history.0[0] ^= 1),
+        tamper(|found| found.checkpoint.checkpoint.history.0[0] ^= 1),
         NotProven::OtherCheckpoint
     );
     assert_eq!(
-        lie(|found| found.checkpoint.checkpoint.epoch.0 = 1),
+        tamper(|found| found.checkpoint.checkpoint.epoch.0 = 1),
         NotProven::UnknownEpoch(Epoch(1))
     );
 
@@ -131,7 +131,7 @@ fn light_client_verifies_finality_from_the_genesis() {
         },
         &[30, 31],
     )]);
-    let told = certify(&chain, &done, &[20, 21, 22, 23]);
+    let announcement = certify(&chain, &done, &[20, 21, 22, 23]);
 
     chain.epoch = Epoch(1);
     let done = chain.run(vec![]);
@@ -141,11 +141,11 @@ fn light_client_verifies_finality_from_the_genesis() {
         Err(NotProven::UnknownEpoch(Epoch(1)))
     );
 
-    client.follow(&told, &Zip215).unwrap();
+    client.follow(&announcement, &Zip215).unwrap();
     assert_eq!(client.check(&later, &Zip215), Ok(()));
 
     // Stolen keys of the previous epoch cannot replace a validator set that is already known.
-    let mut forged = told.checkpoint.clone();
+    let mut forged = announcement.checkpoint.clone();
     forged.next = forged
         .next
         .map(|(end, _)| (end, [5, 6, 7, 8].map(public).to_vec()));
@@ -218,29 +218,29 @@ fn light_client_verifies_ordered_transactions() {
     };
     assert!(sent.iter().all(|sent| check(&good, sent) == Ok(())));
 
-    let lie = |change: &dyn Fn(&mut OrderedTransaction)| {
+    let tamper = |change: &dyn Fn(&mut OrderedTransaction)| {
         let mut found = good.clone();
         change(&mut found);
         check(&found, &sent[0]).unwrap_err()
     };
     assert_eq!(
-        lie(&|found| found.block.proposal.time_ms += 1),
+        tamper(&|found| found.block.proposal.time_ms += 1),
         NotProven::OtherBlock
     );
     assert_eq!(
-        lie(&|found| found.block.certificate = certify(VoteKind::Prepare)),
+        tamper(&|found| found.block.certificate = certify(VoteKind::Prepare)),
         NotProven::OtherBlock
     );
     assert_eq!(
-        lie(&|found| found.payload = join_batch(&sent[1..])),
+        tamper(&|found| found.payload = join_batch(&sent[1..])),
         NotProven::Transaction
     );
     assert_eq!(
-        lie(&|found| found.origin = public(21)),
+        tamper(&|found| found.origin = public(21)),
         NotProven::Transaction
     );
     assert!(matches!(
-        lie(&|found| found.block.certificate.signatures[1][9] ^= 1),
+        tamper(&|found| found.block.certificate.signatures[1][9] ^= 1),
         NotProven::Certificate(_)
     ));
     assert_eq!(

@@ -5,7 +5,7 @@ use crate::tests::fixtures::upgrades::*;
 use crate::tests::fixtures::upgrades::{CAROL, NEW_KEY};
 
 #[test]
-fn old_staff_query_has_only_the_rights_of_its_release() {
+fn old_staff_query_omits_newer_rights() {
     let mut chain = latest();
     chain.ok(TEA, hire(CAROL, Right::Rates, 0));
 
@@ -19,7 +19,7 @@ fn old_staff_query_has_only_the_rights_of_its_release() {
 }
 
 #[test]
-fn signature_counts_by_the_key_and_the_staff_of_its_time() {
+fn signature_check_uses_historical_keys_and_staff() {
     let mut chain = latest();
     let before_ms = chain.time();
     chain.ok(
@@ -57,7 +57,7 @@ fn signature_counts_by_the_key_and_the_staff_of_its_time() {
 }
 
 #[test]
-fn gateway_leaves_only_without_money_and_the_books_show_a_revoked_one() {
+fn funded_gateway_cannot_leave_and_is_reported() {
     let mut chain = latest();
     let unreachable = |chain: &Chain| {
         chain
@@ -89,7 +89,7 @@ fn card_moves_once_for_each_secret() {
         }
         .body()
     };
-    chain.ok(TEA, award(TEA, "sale", number(1), 100));
+    chain.ok(TEA, award(TEA, "sale", member_number(1), 100));
 
     (0..2).for_each(|_| chain.ok(TEA, rekey(7, 1, 2)));
     for old in [1, 2] {
@@ -98,7 +98,7 @@ fn card_moves_once_for_each_secret() {
 
     chain.ok(TEA, rekey(8, 1, 4));
     assert_eq!(
-        [2, 3, 4].map(|id| chain.card(TEA, number(id)).balance),
+        [2, 3, 4].map(|id| chain.card(TEA, member_number(id)).balance),
         [0, 0, 100]
     );
 }

@@ -6,7 +6,7 @@ use crate::tests::fixtures::upgrades::*;
 fn only_its_sender_cancels_a_scheduled_transfer() {
     let mut chain = Chain::consortium().upgraded();
     let at_ms = chain.time() + HOUR;
-    let sent = chain.by(
+    let sent = chain.signed_by(
         ALICE,
         Act::Schedule {
             asset: POINT,
@@ -33,10 +33,10 @@ fn only_its_sender_cancels_a_scheduled_transfer() {
 }
 
 #[test]
-fn a_backlog_delays_neither_auctions_nor_transactions() {
+fn backlog_delays_neither_auctions_nor_transactions() {
     let mut chain = Chain::listed(&[TEA]).upgraded();
     let unsigned = chain
-        .by(
+        .signed_by(
             BOB,
             Act::Schedule {
                 asset: POINT,

@@ -7,10 +7,10 @@ use crate::tests::*;
 use crate::{BadStatement, Change, Statement};
 
 /// The block's time, the transaction, and the code and fee of its receipt.
-type Served = (Time, Transaction, (u16, u64));
+type ServedTransaction = (Time, Transaction, (u16, u64));
 
 /// Returns an account's holding of points in `state`, or an empty holding.
-fn holding(state: &BTreeMap<Key, Vec<u8>>, of: &AccountId) -> Holding {
+fn holding(state: &BTreeMap<Key, Vec<u8>>, owner: &AccountId) -> Holding {
     let none = Holding {
         asset: POINTS,
         balance: 0,
@@ -18,24 +18,27 @@ fn holding(state: &BTreeMap<Key, Vec<u8>>, of: &AccountId) -> Holding {
         head: [0; 32],
     };
     state
-        .get(&holding_key(of, POINTS))
+        .get(&holding_key(owner, POINTS))
         .map_or(none, |bytes| wmall_ledger::decode(bytes).unwrap())
 }
 
 fn statement(
     chain: &Chain,
-    of: &AccountId,
-    served: impl IntoIterator<Item = Served>,
+    owner: &AccountId,
+    served: impl IntoIterator<Item = ServedTransaction>,
 ) -> Result<Vec<Change>, BadStatement> {
-    let first = holding(&genesis(FEES).state().unwrap(), of);
-    let mut statement = Statement::new(*of, POINTS, first);
+    let first = holding(&genesis(FEES).state().unwrap(), owner);
+    let mut statement = Statement::new(*owner, POINTS, first);
     for (time, transaction, receipt) in served {
-        if crate::accounts(&transaction.unsigned).contains(of) {
+        if crate::accounts(&transaction.unsigned).contains(owner) {
             statement.add(time, &transaction, receipt)?;
         }
     }
 
-    statement.finish(Time(chain.now + chain.sequence), &holding(&chain.state, of))
+    statement.finish(
+        Time(chain.now + chain.sequence),
+        &holding(&chain.state, owner),
+    )
 }
 
 const FEES: FeeRule = FeeRule {
@@ -51,7 +54,7 @@ proptest! {
     /// Each account's statement matches its history in the state. It fails if a transaction is omitted or a
     /// fee is misreported.
     #[test]
-    fn a_statement_is_complete_or_refused(
+    fn incomplete_statement_is_rejected(
         acts in proptest::collection::vec((0u8..10, 0u8..12, 0u64..400, 0u8..9), 1..50),
         spoilt in any::<prop::sample::Index>(),
     ) {

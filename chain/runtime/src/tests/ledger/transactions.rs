@@ -26,11 +26,11 @@ fn each_failure_has_its_own_result_code() {
         chain.one(signed(chain.act(1, 2, transfer(2, 5)), &[1])),
         Err(Skipped::Gap { next: 1 })
     );
-    let aside = Unsigned {
+    let other_lane = Unsigned {
         lane: 15,
         ..chain.act(1, 0, transfer(2, 5))
     };
-    assert_eq!(chain.one(signed(aside, &[1])), done);
+    assert_eq!(chain.one(signed(other_lane, &[1])), done);
 
     // Expired, or expiring too far in the future.
     for until in [NOW, NOW + 86_400_000 + 100] {
@@ -189,7 +189,7 @@ fn each_failure_has_its_own_result_code() {
 }
 
 #[test]
-fn scheduled_transfer_executes_in_the_first_block_after_its_time() {
+fn scheduled_transfer_runs_in_first_due_block() {
     let mut chain = Chain::new(FeeRule {
         asset: POINTS,
         base: 0,
@@ -391,14 +391,14 @@ fn invalid_transactions_fail_stateless_checks() {
     assert_eq!(check(&twice), Err(Rejected::Signers));
 
     // A relay cannot raise the fee by adding its own signature.
-    let mut dearer = good.clone();
-    let id = dearer.unsigned.id();
-    dearer.signatures.push(Signed {
+    let mut with_extra_signature = good.clone();
+    let id = with_extra_signature.unsigned.id();
+    with_extra_signature.signatures.push(Signed {
         key: public(3),
         signature: key(3).sign(&id.0).to_bytes(),
     });
-    dearer.signatures.sort_by_key(|s| s.key);
-    assert_eq!(check(&dearer), Err(Rejected::Signers));
+    with_extra_signature.signatures.sort_by_key(|s| s.key);
+    assert_eq!(check(&with_extra_signature), Err(Rejected::Signers));
 
     let mut forged = good.clone();
     forged.unsigned.nonce = 1;

@@ -11,33 +11,33 @@ use crate::payments::{Act as Payments, Note};
 use crate::reserve::WITHDRAWALS;
 use crate::tests::extensions::contracts::{call, send};
 use crate::tests::fixtures::shops::{
-    bid, object, open_shop, order, purchase, ruling, send_back, ship, step,
+    bid, open_shop, order, purchase, raise_dispute, ruling, send_back, ship, step,
 };
 
 /// An action that the model is about to send.
-pub(super) struct Deed {
+pub(super) struct PlannedAction {
     pub(super) sender: u8,
     pub(super) body: Body,
     /// If set, the action is a duty: it must succeed unless its sender or one of these parties is
     /// frozen.
-    duty_among: Option<Vec<u8>>,
+    duty_parties: Option<Vec<u8>>,
 }
 
 /// Returns an action that the ledger may reject.
-pub(super) fn by(sender: u8, body: Body) -> Option<Deed> {
-    Some(Deed {
+pub(super) fn attempt(sender: u8, body: Body) -> Option<PlannedAction> {
+    Some(PlannedAction {
         sender,
         body,
-        duty_among: None,
+        duty_parties: None,
     })
 }
 
 /// Returns an action that must succeed unless `sender` or one of `others` is frozen.
-pub(super) fn duty(sender: u8, body: Body, others: &[AccountId]) -> Option<Deed> {
-    Some(Deed {
+pub(super) fn duty(sender: u8, body: Body, others: &[AccountId]) -> Option<PlannedAction> {
+    Some(PlannedAction {
         sender,
         body,
-        duty_among: Some(others.iter().map(party).collect()),
+        duty_parties: Some(others.iter().map(party).collect()),
     })
 }
 
@@ -50,29 +50,34 @@ pub(super) fn party(id: &AccountId) -> u8 {
 
 /// Builds an action, or returns `None` if the state allows none. The given party is used unless the
 /// state determines the parties.
-pub(super) type Build = fn(&mut World, u8) -> Option<Deed>;
+pub(super) type ActionBuilder = fn(&mut World, u8) -> Option<PlannedAction>;
 
-pub(super) const KINDS: &[(&str, Build)] = &[
+pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
     ("transfer", |world, who| {
-        by(who, give(world.other(who), POINT, 1000))
+        attempt(who, give(world.pick_other_party(who), POINT, 1000))
     }),
     ("transfer points", |world, who| {
         let (merchant, units) = world.points_of(who)?;
-        by(who, give(world.other(who), asset(merchant), units))
+        attempt(
+            who,
+            give(world.pick_other_party(who), asset(merchant), units),
+        )
     }),
     ("transfer to the treasury", |world, who| {
-        by(who, give(world.module_account(), POINT, 1))
+        attempt(who, give(world.module_account(), POINT, 1))
     }),
     ("schedule", |world, who| {
-        by(who, world.schedule(who, POINT, 2000))
+        attempt(who, world.schedule(who, POINT, 2000))
     }),
     ("schedule points", |world, who| {
         let (merchant, units) = world.points_of(who)?;
-        by(who, world.schedule(who, asset(merchant), units))
+        attempt(who, world.schedule(who, asset(merchant), units))
     }),
-    ("hold", |world, who| by(who, hold(world.other(who)))),
+    ("hold", |world, who| {
+        attempt(who, hold(world.pick_other_party(who)))
+    }),
     ("capture", |world, _| {
-        let (hold, terms) = world.open_hold()?;
+        let (hold, terms) = world.pick_open_hold()?;
         duty(
             party(&terms.payee),
             Payments::Capture { hold, units: 500 }.body(),
@@ -80,20 +85,20 @@ pub(super) const KINDS: &[(&str, Build)] = &[
         )
     }),
     ("void", |world, _| {
-        let (hold, terms) = world.open_hold()?;
+        let (hold, terms) = world.pick_open_hold()?;
         duty(party(&terms.payee), Payments::Void { hold }.body(), &[])
     }),
     ("award", |world, who| {
-        let merchant = world.merchant();
-        by(merchant, world.award(merchant, who, 3000))
+        let merchant = world.pick_merchant();
+        attempt(merchant, world.award(merchant, who, 3000))
     }),
     ("reverse", |world, _| {
         let (merchant, sale) = world.pick(&world.awards.clone())?;
-        by(
+        attempt(
             merchant,
             record(
                 merchant,
-                &world.reference(),
+                &world.next_reference(),
                 Change::Reverse {
                     sale,
                     units: Some(10),
@@ -101,40 +106,44 @@ pub(super) const KINDS: &[(&str, Build)] = &[
             ),
         )
     }),
-    ("buy", |world, who| by(who, buy(world.merchant(), 500))),
+    ("buy", |world, who| {
+        attempt(who, buy(world.pick_merchant(), 500))
+    }),
     ("sell", |world, who| {
         let (merchant, units) = world.points_of(who)?;
-        by(who, sell(merchant, units.min(200)))
+        attempt(who, sell(merchant, units.min(200)))
     }),
     ("mint", |world, who| {
         let (merchant, units) = world.points_of(who)?;
-        by(who, mint(merchant, units.min(10)))
+        attempt(who, mint(merchant, units.min(10)))
     }),
     ("post rate", |world, _| {
-        let merchant = world.merchant();
+        let merchant = world.pick_merchant();
         let percent = world.pick(&[85, 100, 115])?;
-        by(
+        attempt(
             merchant,
             set_rate(merchant, world.price(merchant) * percent / 100, 80 * DAY),
         )
     }),
     ("deposit", |world, _| {
-        let merchant = world.merchant();
-        by(merchant, deposit(merchant, 100_000))
+        let merchant = world.pick_merchant();
+        attempt(merchant, deposit(merchant, 100_000))
     }),
     ("take excess", |world, _| {
-        let merchant = world.merchant();
-        by(merchant, take_excess(merchant, 20_000))
+        let merchant = world.pick_merchant();
+        attempt(merchant, take_excess(merchant, 20_000))
     }),
     ("attest", |world, who| {
-        by(
+        attempt(
             world.pick(&GATEWAYS)?,
-            attest(who, FUNDS, &world.reference()),
+            attest(who, FUNDS, &world.next_reference()),
         )
     }),
-    ("withdraw", |world, who| by(who, world.withdrawal(10_000))),
+    ("withdraw", |world, who| {
+        attempt(who, world.withdrawal(10_000))
+    }),
     ("pay withdrawal", |world, _| {
-        let (gateway, open) = world.open_withdrawal()?;
+        let (gateway, open) = world.pick_open_withdrawal()?;
         world.is_active(gateway).then_some(())?;
         duty(
             gateway,
@@ -146,7 +155,7 @@ pub(super) const KINDS: &[(&str, Build)] = &[
         )
     }),
     ("decline withdrawal", |world, _| {
-        let (gateway, open) = world.open_withdrawal()?;
+        let (gateway, open) = world.pick_open_withdrawal()?;
         duty(
             gateway,
             Reserve::Decline {
@@ -156,8 +165,12 @@ pub(super) const KINDS: &[(&str, Build)] = &[
             &[],
         )
     }),
-    ("open shop", |world, _| by(world.merchant(), open_shop())),
-    ("order", |world, who| by(who, place_order(world.merchant()))),
+    ("open shop", |world, _| {
+        attempt(world.pick_merchant(), open_shop())
+    }),
+    ("order", |world, who| {
+        attempt(who, place_order(world.pick_merchant()))
+    }),
     ("accept", |world, _| {
         world.shop_step(&[OrderState::Placed], Step::Accept)
     }),
@@ -174,10 +187,13 @@ pub(super) const KINDS: &[(&str, Build)] = &[
         world.shop_step(&[OrderState::Returning], Step::Refund { restock: true })
     }),
     ("dispute", |world, _| {
-        world.buyer_step(&[OrderState::Shipped, OrderState::Received], object())
+        world.buyer_step(
+            &[OrderState::Shipped, OrderState::Received],
+            raise_dispute(),
+        )
     }),
     ("rule", |world, _| {
-        let order = world.order_in(&[OrderState::Disputed])?;
+        let order = world.pick_order_in(&[OrderState::Disputed])?;
         duty(
             ARBITER,
             step(order.id, ruling(order.kept() / 2, 0)),
@@ -195,12 +211,12 @@ pub(super) const KINDS: &[(&str, Build)] = &[
     }),
     ("pay bill", |world, who| {
         let bill = Bill {
-            merchant: account(world.merchant()),
-            reference: world.reference(),
+            merchant: account(world.pick_merchant()),
+            reference: world.next_reference(),
             units: 20,
-            in_points: world.below(2) == 0,
+            in_points: world.random_below(2) == 0,
         };
-        by(
+        attempt(
             who,
             Bills::Pay {
                 bill,
@@ -212,7 +228,7 @@ pub(super) const KINDS: &[(&str, Build)] = &[
     }),
     ("refund bill", |world, _| {
         let bill = world.pick(&world.paid_bills.clone())?;
-        by(
+        attempt(
             party(&bill.merchant),
             Mall::RefundBill {
                 bill,
@@ -222,15 +238,15 @@ pub(super) const KINDS: &[(&str, Build)] = &[
         )
     }),
     ("bid for WMALL", |_, who| {
-        by(who, place(terms(Side::Buy, 100, 101)))
+        attempt(who, place(terms(Side::Buy, 100, 101)))
     }),
     ("offer WMALL", |_, who| {
-        by(who, place(terms(Side::Sell, 100, 100)))
+        attempt(who, place(terms(Side::Sell, 100, 100)))
     }),
     ("offer points", |world, who| {
         let (merchant, units) = world.points_of(who)?;
         let price = world.price(merchant) * 1000;
-        by(
+        attempt(
             who,
             place(Terms {
                 asset: asset(merchant),
@@ -241,24 +257,24 @@ pub(super) const KINDS: &[(&str, Build)] = &[
         )
     }),
     ("lock", |world, _| {
-        by(world.pick(&MEMBERS)?, lock(world.below(1000) as u64))
+        attempt(world.pick(&MEMBERS)?, lock(world.random_below(1000) as u64))
     }),
     ("advertise", |world, _| {
-        let merchant = world.merchant();
-        by(
+        let merchant = world.pick_merchant();
+        attempt(
             merchant,
             bid(
                 merchant,
-                &Target::Keyword(world.reference()),
+                &Target::Keyword(world.next_reference()),
                 "pot",
                 2 * ONE_WMALL,
             ),
         )
     }),
-    ("open budget", |world, who| by(who, world.budget())),
+    ("open budget", |world, who| attempt(who, world.budget())),
     ("pay contract", |world, _| {
-        by(
-            world.merchant(),
+        attempt(
+            world.pick_merchant(),
             send(call(1, "fund", &[], 100), 80_000, ""),
         )
     }),
@@ -287,7 +303,7 @@ pub(super) const KINDS: &[(&str, Build)] = &[
                 .filter_map(|position| position.action),
         );
         let action = world.pick(&actions).filter(|action| action.module != 24)?;
-        by(who, action.body())
+        attempt(who, action.body())
     }),
 ];
 
@@ -317,11 +333,11 @@ fn partial_refund() -> Refund {
 }
 
 impl World {
-    fn merchant(&mut self) -> u8 {
+    fn pick_merchant(&mut self) -> u8 {
         self.pick(&MERCHANTS).unwrap()
     }
 
-    fn other(&mut self, who: u8) -> AccountId {
+    fn pick_other_party(&mut self, who: u8) -> AccountId {
         account(
             self.pick(&Vec::from_iter(
                 PARTIES.into_iter().filter(|other| *other != who),
@@ -339,7 +355,7 @@ impl World {
                 .map(|(id, _)| id),
         );
 
-        let is_stray = self.below(2) == 0 && self.chain.version() == self.last_protocol;
+        let is_stray = self.random_below(2) == 0 && self.chain.version() == self.last_protocol;
         if is_stray {
             self.pick(&all).unwrap()
         } else {
@@ -369,7 +385,7 @@ impl World {
         let at_ms = self.chain.time() + self.pick(&[HOUR, 2 * DAY, 9 * DAY]).unwrap();
         Act::Schedule {
             asset,
-            to: self.other(who),
+            to: self.pick_other_party(who),
             units,
             at_ms,
         }
@@ -377,7 +393,7 @@ impl World {
     }
 
     pub(super) fn award(&mut self, merchant: u8, to: u8, units: u64) -> Body {
-        award(merchant, &self.reference(), wallet(to), units)
+        award(merchant, &self.next_reference(), wallet(to), units)
     }
 
     pub(super) fn withdrawal(&mut self, units: u64) -> Body {
@@ -385,7 +401,7 @@ impl World {
         Reserve::Withdraw {
             gateway,
             units,
-            reference: self.reference(),
+            reference: self.next_reference(),
         }
         .body()
     }
@@ -404,13 +420,13 @@ impl World {
         };
 
         Credentials::Open {
-            name: self.reference(),
+            name: self.next_reference(),
             terms,
         }
         .body()
     }
 
-    fn open_hold(&mut self) -> Option<(u64, wmall_ledger::HoldTerms)> {
+    fn pick_open_hold(&mut self) -> Option<(u64, wmall_ledger::HoldTerms)> {
         let all = self
             .state()
             .scan(&HOLDS, 0..=u128::MAX, usize::MAX)
@@ -421,7 +437,7 @@ impl World {
         Some((id as u64, hold.terms))
     }
 
-    fn open_withdrawal(&mut self) -> Option<(u8, crate::reserve::Withdrawal)> {
+    fn pick_open_withdrawal(&mut self) -> Option<(u8, crate::reserve::Withdrawal)> {
         let (at, open) = self.pick(
             &self
                 .state()
@@ -446,23 +462,23 @@ impl World {
             .collect()
     }
 
-    fn order_in(&mut self, states: &[OrderState]) -> Option<Order> {
+    fn pick_order_in(&mut self, states: &[OrderState]) -> Option<Order> {
         self.pick(&self.orders_in(states))
     }
 
-    fn shop_step(&mut self, states: &[OrderState], next: Step) -> Option<Deed> {
-        let order = self.order_in(states)?;
+    fn shop_step(&mut self, states: &[OrderState], next: Step) -> Option<PlannedAction> {
+        let order = self.pick_order_in(states)?;
         duty(party(&order.merchant), step(order.id, next), &[order.buyer])
     }
 
-    fn buyer_step(&mut self, states: &[OrderState], next: Step) -> Option<Deed> {
-        let order = self.order_in(states)?;
-        by(party(&order.buyer), step(order.id, next))
+    fn buyer_step(&mut self, states: &[OrderState], next: Step) -> Option<PlannedAction> {
+        let order = self.pick_order_in(states)?;
+        attempt(party(&order.buyer), step(order.id, next))
     }
 
-    fn refund_order(&mut self, states: &[OrderState]) -> Option<Deed> {
-        let order = self.order_in(states)?;
-        by(
+    fn refund_order(&mut self, states: &[OrderState]) -> Option<PlannedAction> {
+        let order = self.pick_order_in(states)?;
+        attempt(
             party(&order.merchant),
             Mall::Refund {
                 order: order.id,
@@ -478,10 +494,10 @@ impl World {
         for _ in 0..20 {
             let drawn = [(); 2].map(|()| self.pick(KINDS).unwrap());
             let successes =
-                |(kind, _): &(&str, Build)| self.successes.get(kind).copied().unwrap_or(0);
+                |(kind, _): &(&str, ActionBuilder)| self.successes.get(kind).copied().unwrap_or(0);
             let (kind, build) = match drawn.into_iter().min_by_key(successes).unwrap() {
                 // Many kinds use up an order, a hold, a withdrawal, a transfer or a note.
-                _ if self.below(3) == 0 => {
+                _ if self.random_below(3) == 0 => {
                     let preparation = self
                         .pick(&[
                             "order",
@@ -501,39 +517,41 @@ impl World {
             };
 
             let who = self.pick(&PARTIES).unwrap();
-            let deed = build(self, who)
+            let action = build(self, who)
                 .filter(|deed| crate::check(&deed.body, self.chain.version()).is_ok());
 
             // Protocol 4 lets a new key pay during the freeze, by design.
-            let is_trusted = |deed: &Deed| {
+            let is_trusted = |action: &PlannedAction| {
                 self.frozen
-                    .get(&deed.sender)
+                    .get(&action.sender)
                     .is_some_and(|freeze| freeze.has_new_key)
             };
-            if let Some(deed) = deed.filter(|deed| self.chain.version() > 4 || !is_trusted(deed)) {
-                return self.take(kind, deed);
+            if let Some(action) =
+                action.filter(|deed| self.chain.version() > 4 || !is_trusted(deed))
+            {
+                return self.send_and_check(kind, action);
             }
         }
     }
 
-    fn take(
+    fn send_and_check(
         &mut self,
         kind: &'static str,
-        Deed {
+        PlannedAction {
             sender,
             body,
-            duty_among,
-        }: Deed,
+            duty_parties: duty_among,
+        }: PlannedAction,
     ) {
         let result = self.send(sender, body.clone());
         if result == "ok" {
-            self.count(kind);
+            self.count_success(kind);
             return self.check_success(sender, &body);
         }
 
         let is_free = |who: &u8| !self.frozen.contains_key(who);
         if is_free(&sender) && duty_among.is_some_and(|others| others.iter().all(is_free)) {
-            self.violate(
+            self.record_violation(
                 Violation::DutyRejected,
                 format!("{kind} by {sender}: {result}"),
             );

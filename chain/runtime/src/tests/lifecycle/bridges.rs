@@ -1,19 +1,19 @@
 //! The bridges to a channel and to an EVM chain. The model plays the far side of both.
 
-use super::actions::{Deed, by, duty};
+use super::actions::{PlannedAction, attempt, duty};
 use super::*;
 use crate::channels::{Act as Channels, CLAIMED, OUTBOX, PEERS, Side as BridgeSide, Transfer};
 use crate::evm::{Act as Evm, Attestation, EvmAddress, OpenTransfer};
 use crate::tests::extensions::evm::{HONEST, TOKEN, appoint, expired, mandate};
 use crate::tests::ledger::light_client::certify;
-use crate::tests::privacy::channels::{other, send};
+use crate::tests::privacy::channels::{numbered_chain, send};
 
 /// The account that relays the channel's proofs.
 const RELAY: u8 = ARBITER;
 const UNITS: u64 = 4;
 
 fn channel() -> Chain {
-    other(1)
+    numbered_chain(1)
 }
 
 pub(super) fn connect(chain: &mut Chain) {
@@ -79,11 +79,11 @@ impl World {
             .collect()
     }
 
-    pub(super) fn send_to_channel(&mut self, who: u8) -> Option<Deed> {
-        by(who, send(channel().id, who, UNITS, HOUR))
+    pub(super) fn send_to_channel(&mut self, who: u8) -> Option<PlannedAction> {
+        attempt(who, send(channel().id, who, UNITS, HOUR))
     }
 
-    pub(super) fn settle_with_channel(&mut self, is_claimed: bool) -> Option<Deed> {
+    pub(super) fn settle_with_channel(&mut self, is_claimed: bool) -> Option<PlannedAction> {
         let Transfer {
             id, deadline_ms, ..
         } = self.pick(&self.outbox())?;
@@ -102,7 +102,7 @@ impl World {
         duty(RELAY, Channels::Settle { id, proof }.body(), &[])
     }
 
-    pub(super) fn return_from_channel(&mut self, who: u8) -> Option<Deed> {
+    pub(super) fn return_from_channel(&mut self, who: u8) -> Option<PlannedAction> {
         let peer = channel().id.0.0;
         let locked = self.state().get(&PEERS, &peer).unwrap()?.locked;
         (locked > self.outbox().len() as u64 * UNITS).then_some(())?;
@@ -125,14 +125,14 @@ impl World {
         duty(RELAY, Channels::Claim { peer, id, proof }.body(), &[])
     }
 
-    pub(super) fn send_to_evm(&mut self, who: u8) -> Option<Deed> {
+    pub(super) fn send_to_evm(&mut self, who: u8) -> Option<PlannedAction> {
         let send = Evm::Send {
             to: EvmAddress([1; 20]),
             units: UNITS,
             timeout_s: 7 * 86_400,
-            reference: self.reference(),
+            reference: self.next_reference(),
         };
-        by(who, send.body())
+        attempt(who, send.body())
     }
 
     fn evm_transfers(&self) -> Vec<OpenTransfer> {
@@ -140,38 +140,38 @@ impl World {
     }
 
     /// Sends all but one of a quorum's attestations, and returns the last attestation as a duty.
-    fn by_quorum(&mut self, attestation: Attestation) -> Option<Deed> {
+    fn attest_by_quorum(&mut self, attestation: Attestation) -> Option<PlannedAction> {
         let body = Evm::Attest(vec![attestation]).body();
         for signer in &HONEST[1..] {
-            self.must(*signer, body.clone());
+            self.send_ok(*signer, body.clone());
         }
         duty(HONEST[0], body, &[])
     }
 
     /// Has the signers approve the newest transfer. The token mints it if the ledger has kept their signatures.
-    pub(super) fn mint_on_evm(&mut self, _: u8) -> Option<Deed> {
+    pub(super) fn mint_on_evm(&mut self, _: u8) -> Option<PlannedAction> {
         let transfer = self.evm_transfers().pop()?.transfer.id;
-        let last = self.by_quorum(Attestation::Approve {
+        let last = self.attest_by_quorum(Attestation::Approve {
             transfer,
             signature: vec![0; 65],
         })?;
-        self.must(last.sender, last.body);
+        self.send_ok(last.sender, last.body);
 
         (self.evm_transfers().pop()?.votes.len() == HONEST.len()).then_some(())?;
-        self.by_quorum(Attestation::Minted { transfer })
+        self.attest_by_quorum(Attestation::Minted { transfer })
     }
 
-    pub(super) fn expire_on_evm(&mut self, _: u8) -> Option<Deed> {
+    pub(super) fn expire_on_evm(&mut self, _: u8) -> Option<PlannedAction> {
         let transfer = self.evm_transfers().into_iter().next()?.transfer;
-        self.by_quorum(expired(transfer.id, transfer.deadline_s + 1))
+        self.attest_by_quorum(expired(transfer.id, transfer.deadline_s + 1))
     }
 
-    pub(super) fn burn_on_evm(&mut self, who: u8) -> Option<Deed> {
+    pub(super) fn burn_on_evm(&mut self, who: u8) -> Option<PlannedAction> {
         let bridge = self.chain.bridge();
         let number = bridge.next_burn;
         (number * UNITS < bridge.minted).then_some(())?;
 
-        self.by_quorum(Attestation::Burnt {
+        self.attest_by_quorum(Attestation::Burnt {
             number,
             to: account(who),
             units: UNITS,

@@ -37,7 +37,12 @@ impl World {
 
         for number in [0, 1] {
             let customer = Customer::Member(card_id(old, number));
-            let sale = award(who, &self.reference(), customer, 20 + u64::from(number));
+            let sale = award(
+                who,
+                &self.next_reference(),
+                customer,
+                20 + u64::from(number),
+            );
             if self.send(who, sale.clone()) == "ok" {
                 self.check_success(who, &sale);
             }
@@ -47,16 +52,16 @@ impl World {
         let moves = [0, 1].map(|number| (card_id(old, number), card_id(new, number)));
         // The second attempt is a retry after a lost response.
         for _ in 0..2 {
-            self.must(who, rekey(moves.into()));
+            self.send_ok(who, rekey(moves.into()));
         }
         self.secrets.insert(who, new);
         if self.card_balances(who, new) != before || self.card_balances(who, old) != [0, 0] {
-            self.violate(Violation::CardChanged, who);
+            self.record_violation(Violation::CardChanged, who);
         }
 
         let wrong_receipt = rekey(vec![(card_id(old, 0), card_id(new, 1))]);
         if self.chain.version() == self.last_protocol && self.send(who, wrong_receipt) == "ok" {
-            self.violate(Violation::CardsMerged, who);
+            self.record_violation(Violation::CardsMerged, who);
             // The merged cards cannot be moved apart again.
             self.secrets.insert(who, new + 1);
         }

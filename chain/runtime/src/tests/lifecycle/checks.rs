@@ -1,6 +1,6 @@
 //! The checks that run after each block, when a member leaves, and at the end of a run.
 
-use super::actions::{Build, party};
+use super::actions::{ActionBuilder, party};
 use super::*;
 use crate::Statement;
 use crate::bills::Act as Bills;
@@ -55,11 +55,12 @@ impl World {
                 .is_some_and(|before| units < *before)
             {
                 match asset {
-                    POINT | WMALL => {
-                        self.violate(Violation::MoneyLeftFrozenParty, format!("{who}: {action}"))
-                    }
+                    POINT | WMALL => self.record_violation(
+                        Violation::MoneyLeftFrozenParty,
+                        format!("{who}: {action}"),
+                    ),
                     _ if is_reversal => {}
-                    _ => self.violate(Violation::FrozenPointsMoved, &action),
+                    _ => self.record_violation(Violation::FrozenPointsMoved, &action),
                 }
             }
         }
@@ -78,7 +79,7 @@ impl World {
             if crate::account_name(&to).is_some()
                 && ![treasury(), wmall_ledger::fee_pot()].contains(&to)
             {
-                self.violate(
+                self.record_violation(
                     Violation::PaymentCannotLeave,
                     crate::account_name(&to).unwrap(),
                 );
@@ -129,7 +130,7 @@ impl World {
                 .get(&GATEWAY_BOOKS, &Position(self.member(who).id.into()))
                 .unwrap();
             if books.is_some_and(|books| books.attested > 0) {
-                self.violate(Violation::GatewayLeftWithMoney, who);
+                self.record_violation(Violation::GatewayLeftWithMoney, who);
             }
             return;
         }
@@ -146,7 +147,7 @@ impl World {
 
         let owed = self.value_of_points(who, price);
         if self.chain.deposit(who).open.closing < owed || price > self.price(who) && owed > 0 {
-            self.violate(
+            self.record_violation(
                 Violation::MerchantLeftShort,
                 format!("{who} owes {owed} at {price}"),
             );
@@ -168,11 +169,11 @@ impl World {
         {
             let reversal = record(
                 who,
-                &self.reference(),
+                &self.next_reference(),
                 Change::Reverse { sale, units: None },
             );
             if self.send(who, reversal) == "ok" {
-                self.violate(Violation::LeaverTookPointsBack, who);
+                self.record_violation(Violation::LeaverTookPointsBack, who);
             }
         }
 
@@ -185,9 +186,9 @@ impl World {
         let is_offered = offered.any(|action| action.body() == Mall::Unstake.body());
 
         match self.send(who, Mall::Unstake.body()).as_str() {
-            "ok" if is_short => self.violate(Violation::LeaverTookStake, who),
+            "ok" if is_short => self.record_violation(Violation::LeaverTookStake, who),
             "ok" => {}
-            rejection if is_offered => self.violate(Violation::DutyRejected, rejection),
+            rejection if is_offered => self.record_violation(Violation::DutyRejected, rejection),
             _ => {}
         }
     }
@@ -259,7 +260,7 @@ impl World {
 
     /// Unshields all notes, and returns all funds from both bridges. These positions have no closing action.
     fn bring_money_back(&mut self) {
-        let steps: [Build; 5] = [
+        let steps: [ActionBuilder; 5] = [
             Self::unshield,
             |world, _| world.settle_with_channel(false),
             Self::return_from_channel,
@@ -268,8 +269,10 @@ impl World {
         ];
         for step in steps {
             for _ in 0..STEPS {
-                let Some(deed) = step(self, ALICE) else { break };
-                self.must(deed.sender, deed.body);
+                let Some(action) = step(self, ALICE) else {
+                    break;
+                };
+                self.send_ok(action.sender, action.body);
             }
         }
     }
@@ -277,16 +280,16 @@ impl World {
     fn sell_all_points(&mut self) {
         for merchant in MERCHANTS {
             let owed = self.value_of_points(merchant, self.price(merchant));
-            let funds = attest(merchant, 2 * owed + FUNDS, &self.reference());
-            self.must(GATEWAY, funds);
-            self.must(merchant, deposit(merchant, 2 * owed + FUNDS));
-            self.must(merchant, set_rate(merchant, self.price(merchant), DAY));
+            let funds = attest(merchant, 2 * owed + FUNDS, &self.next_reference());
+            self.send_ok(GATEWAY, funds);
+            self.send_ok(merchant, deposit(merchant, 2 * owed + FUNDS));
+            self.send_ok(merchant, set_rate(merchant, self.price(merchant), DAY));
 
             for who in PARTIES {
                 let units = self.chain.has(who, asset(merchant));
                 let result = self.send(who, sell(merchant, units));
                 if !["ok", "trade_too_small"].contains(&result.as_str()) {
-                    self.violate(
+                    self.record_violation(
                         Violation::CannotCashOut,
                         format!("points of {who}: {result}"),
                     );
@@ -313,7 +316,7 @@ impl World {
 
         self.sell_all_points();
         for merchant in MERCHANTS {
-            self.must(COUNCIL, set_status(merchant, Status::Revoked));
+            self.send_ok(COUNCIL, set_status(merchant, Status::Revoked));
         }
 
         for _ in 0..8 {
@@ -345,7 +348,7 @@ impl World {
                     .is_none_or(|action| action.module != 13)
         });
         if let Some(position) = left.first() {
-            self.violate(Violation::CannotCashOut, format!("{who}: {position:?}"));
+            self.record_violation(Violation::CannotCashOut, format!("{who}: {position:?}"));
         }
 
         for (_, books) in self
@@ -357,7 +360,7 @@ impl World {
             let withdrawal = Reserve::Withdraw {
                 gateway: books.account,
                 units,
-                reference: self.reference(),
+                reference: self.next_reference(),
             };
             if self.send(who, withdrawal.body()) == "ok" {
                 let (_, open) = self
@@ -365,7 +368,7 @@ impl World {
                     .scan(&crate::reserve::WITHDRAWALS, 0..=u128::MAX, 1)
                     .unwrap()
                     .remove(0);
-                self.must(
+                self.send_ok(
                     party(&books.account),
                     Reserve::Pay {
                         withdrawal: open.id,
@@ -376,7 +379,7 @@ impl World {
         }
 
         if self.chain.has(who, POINT) > 1 {
-            self.violate(
+            self.record_violation(
                 Violation::CannotCashOut,
                 format!("{who} keeps {} units", self.chain.has(who, POINT)),
             );

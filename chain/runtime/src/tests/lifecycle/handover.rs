@@ -1,6 +1,6 @@
 //! The council's handover, after which each of its decisions needs a proposal.
 
-use super::actions::{Deed, by};
+use super::actions::{PlannedAction, attempt};
 use super::*;
 
 impl World {
@@ -20,7 +20,7 @@ impl World {
 
         let id = self.chain.association().proposals;
         for seat in &SEATS[..3] {
-            self.must(*seat, vote(id, true));
+            self.send_ok(*seat, vote(id, true));
         }
         let due_ms = self.chain.proposal(id).due_ms;
         self.pass(due_ms.saturating_sub(self.chain.time()) + 1);
@@ -32,13 +32,13 @@ impl World {
     }
 
     /// Builds a proposal without measures. Nobody votes on it, so its deposit is at stake.
-    pub(super) fn propose_text(&mut self, who: u8) -> Option<Deed> {
+    pub(super) fn propose_text(&mut self, who: u8) -> Option<PlannedAction> {
         (self.is_handed_over() && MEMBERS.contains(&who)).then_some(())?;
-        by(who, propose(Electorate::Weight, Vec::new()))
+        attempt(who, propose(Electorate::Weight, Vec::new()))
     }
 
-    pub(super) fn stand(&mut self, who: u8) -> Option<Deed> {
+    pub(super) fn stand(&mut self, who: u8) -> Option<PlannedAction> {
         (self.is_handed_over() && MEMBERS.contains(&who)).then_some(())?;
-        by(who, Gov::Stand(self.chain.node(who, 200 + who)).body())
+        attempt(who, Gov::Stand(self.chain.node(who, 200 + who)).body())
     }
 }

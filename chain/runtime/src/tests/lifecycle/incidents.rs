@@ -19,12 +19,12 @@ pub(super) const KINDS: &[(&str, Incident)] = &[
     ("leave", World::leave),
     ("revoke", World::revoke),
     ("admit again", World::admit_again),
-    ("successor", World::successor),
+    ("successor", World::start_successor_chain),
 ];
 
 impl World {
     /// Runs a random incident, preferring kinds that have rarely succeeded.
-    pub(super) fn incident(&mut self) {
+    pub(super) fn run_incident(&mut self) {
         for _ in 0..20 {
             let drawn = [(); 2].map(|()| self.pick(KINDS).unwrap());
             let (kind, incident) = drawn
@@ -35,7 +35,7 @@ impl World {
             let who = self.pick(&MEMBERS).unwrap();
             if incident(self, who).is_some() {
                 self.reopen_shops();
-                return self.count(kind);
+                return self.count_success(kind);
             }
         }
     }
@@ -44,7 +44,7 @@ impl World {
     /// violations found under earlier protocols.
     pub(super) fn upgrade(&mut self) {
         while self.chain.version() < self.last_protocol {
-            self.must(
+            self.send_ok(
                 COUNCIL,
                 self.chain.upgrade(self.chain.version() + 1, &SEATS).body(),
             );
@@ -76,7 +76,7 @@ impl World {
         (!self.frozen.contains_key(&who)).then_some(())?;
         let key = self.new_key();
 
-        self.must(
+        self.send_ok(
             who,
             Recovery::Rotate {
                 key: public(key),
@@ -135,10 +135,10 @@ impl World {
         }
 
         let membership = self.membership(who);
-        self.must(COUNCIL, set_status(who, Status::Suspended));
+        self.send_ok(COUNCIL, set_status(who, Status::Suspended));
         self.frozen.insert(
             who,
-            Freeze {
+            FrozenMember {
                 membership,
                 has_new_key: false,
             },
@@ -155,7 +155,7 @@ impl World {
         self.frozen.get(&who).filter(|freeze| !freeze.has_new_key)?;
         let key = self.new_key();
 
-        self.must(
+        self.send_ok(
             COUNCIL,
             Recovery::Recover {
                 account: account(who),
@@ -170,13 +170,13 @@ impl World {
         if let Some((sale, before)) = self.stolen_awards.remove(&who) {
             let reversal = record(
                 who,
-                &self.reference(),
+                &self.next_reference(),
                 Change::Reverse { sale, units: None },
             );
             if self.send(who, reversal) != "ok"
                 || self.chain.card(who, wallet(ACCOMPLICE)).debt > before
             {
-                self.violate(Violation::TheftNotUndone, "an award");
+                self.record_violation(Violation::TheftNotUndone, "an award");
             }
         }
 
@@ -192,7 +192,7 @@ impl World {
             if crate::check(&action.body(), self.chain.version()).is_err()
                 || self.send(who, action.body()) != "ok"
             {
-                self.violate(
+                self.record_violation(
                     Violation::TheftNotUndone,
                     position.description.render(&mut |_| None),
                 );
@@ -204,7 +204,7 @@ impl World {
             .iter()
             .any(|order| order.buyer == account(who))
         {
-            self.violate(Violation::TheftNotUndone, "an order");
+            self.record_violation(Violation::TheftNotUndone, "an order");
         }
 
         Some(())
@@ -233,7 +233,7 @@ impl World {
             || !have_permits
             || self.chain.positions(who).is_frozen
         {
-            self.violate(
+            self.record_violation(
                 Violation::ResumeChangedMembership,
                 format!("{} became {}", freeze.membership, self.membership(who)),
             );
@@ -245,7 +245,7 @@ impl World {
 
     /// Returns whether the member may leave or be revoked. The model allows one revoked member at a
     /// time.
-    fn may_lose(&self, who: u8) -> bool {
+    fn may_depart(&self, who: u8) -> bool {
         self.is_active(who)
             && MEMBERS
                 .into_iter()
@@ -254,7 +254,7 @@ impl World {
 
     /// Leaves at once if the ledger allows that, and otherwise after settling the debts that can be paid.
     fn leave(&mut self, who: u8) -> Option<()> {
-        self.may_lose(who).then_some(())?;
+        self.may_depart(who).then_some(())?;
 
         if self.send(who, Membership::Leave.body()) != "ok" {
             let debts = Vec::from_iter(
@@ -287,7 +287,7 @@ impl World {
             .filter(|position| position.is_debt)
         {
             if let Some(action) = debt.action {
-                let funds = attest(who, debt.units, &self.reference());
+                let funds = attest(who, debt.units, &self.next_reference());
                 self.send(GATEWAY, funds);
                 self.send(who, action.body());
             }
@@ -298,12 +298,12 @@ impl World {
         // Revoking and leaving have the same precondition, but leaving succeeds less often, so
         // revocations must not get ahead.
         let count = |kind| self.successes.get(kind).copied().unwrap_or(0);
-        (self.may_lose(who) && count("revoke") <= count("leave")).then_some(())?;
-        self.must(COUNCIL, set_status(who, Status::Revoked));
+        (self.may_depart(who) && count("revoke") <= count("leave")).then_some(())?;
+        self.send_ok(COUNCIL, set_status(who, Status::Revoked));
 
         // A revoked member can be frozen too.
-        if self.below(2) == 0 && self.steal(who).is_some() {
-            self.count("steal and suspend");
+        if self.random_below(2) == 0 && self.steal(who).is_some() {
+            self.count_success("steal and suspend");
         }
 
         if MERCHANTS.contains(&who) && self.frozen.is_empty() {
@@ -315,11 +315,11 @@ impl World {
     pub(super) fn admit_again(&mut self, who: u8) -> Option<()> {
         (self.member(who).status == Status::Revoked && !self.frozen.contains_key(&who))
             .then_some(())?;
-        self.must(COUNCIL, admit(who, self.member(who).roles[0]));
+        self.send_ok(COUNCIL, admit(who, self.member(who).roles[0]));
         Some(())
     }
 
-    fn successor(&mut self, _: u8) -> Option<()> {
+    fn start_successor_chain(&mut self, _: u8) -> Option<()> {
         self.check_statements();
         let before = PARTIES.map(|who| self.chain.positions(who));
 
@@ -328,7 +328,7 @@ impl World {
         self.open_statements();
 
         if self.chain.bridge().is_halted {
-            self.must(COUNCIL, crate::evm::Act::Halt { is_halted: false }.body());
+            self.send_ok(COUNCIL, crate::evm::Act::Halt { is_halted: false }.body());
         }
         Some(())
     }

@@ -53,7 +53,7 @@ enum Violation {
     CardsMerged,
 }
 
-struct Freeze {
+struct FrozenMember {
     /// The result of `World::membership` before the freeze.
     membership: Value,
     has_new_key: bool,
@@ -68,7 +68,7 @@ struct World {
     /// The current key of each party that has replaced its original key.
     keys: BTreeMap<u8, u8>,
     last_key: u8,
-    frozen: BTreeMap<u8, Freeze>,
+    frozen: BTreeMap<u8, FrozenMember>,
     /// The sale that a thief has recorded for each merchant, and the thief's debt before it.
     stolen_awards: BTreeMap<u8, (String, u64)>,
     awards: Vec<(u8, String)>,
@@ -183,7 +183,7 @@ impl World {
             .chain(SEATS)
             .chain(crate::tests::extensions::evm::HONEST);
         for who in PARTIES.into_iter().chain(others) {
-            self.must(
+            self.send_ok(
                 0,
                 Act::Issue {
                     asset: FEE_ASSET,
@@ -194,8 +194,8 @@ impl World {
             );
         }
 
-        self.must(COUNCIL, set("fees.base", 1));
-        self.must(
+        self.send_ok(COUNCIL, set("fees.base", 1));
+        self.send_ok(
             COUNCIL,
             Decision::Membership {
                 keys: SEATS.map(public).into(),
@@ -206,15 +206,15 @@ impl World {
         self.pass(1);
     }
 
-    fn below(&mut self, count: usize) -> usize {
+    fn random_below(&mut self, count: usize) -> usize {
         self.random.next_u32() as usize % count
     }
 
     fn pick<T: Clone>(&mut self, all: &[T]) -> Option<T> {
-        (!all.is_empty()).then(|| all[self.below(all.len())].clone())
+        (!all.is_empty()).then(|| all[self.random_below(all.len())].clone())
     }
 
-    fn reference(&mut self) -> String {
+    fn next_reference(&mut self) -> String {
         self.last_reference += 1;
         format!("r{}", self.last_reference)
     }
@@ -238,12 +238,12 @@ impl World {
         self.chain.positions(who).positions
     }
 
-    fn violate(&mut self, violation: Violation, details: impl ToString) {
+    fn record_violation(&mut self, violation: Violation, details: impl ToString) {
         let details = format!("block {}: {}", self.chain.sequence, details.to_string());
         self.violations.entry(violation).or_insert(details);
     }
 
-    fn count(&mut self, kind: &'static str) {
+    fn count_success(&mut self, kind: &'static str) {
         *self.successes.entry(kind).or_default() += 1;
     }
 
@@ -287,7 +287,7 @@ impl World {
             return self.resolve(body);
         }
 
-        let mut sent = self.chain.by(who, body);
+        let mut sent = self.chain.signed_by(who, body);
         if who != COUNCIL {
             sent.unsigned.max_fee = 1 << 20;
             self.prove(&mut sent.unsigned);
@@ -297,7 +297,7 @@ impl World {
     }
 
     #[track_caller]
-    fn must(&mut self, who: u8, body: Body) {
+    fn send_ok(&mut self, who: u8, body: Body) {
         let action = crate::describe(&body);
         assert_eq!(self.send(who, body), "ok", "party {who}: {action}");
     }
@@ -317,7 +317,7 @@ impl World {
         }
     }
 
-    fn live(mut self) -> Self {
+    fn run_to_end(mut self) -> Self {
         for step in 0..STEPS {
             if step == STEPS / 5 {
                 self.upgrade();
@@ -325,11 +325,11 @@ impl World {
             // Skip the handover under protocol 4. Some decisions fail there, and the model would
             // mistake them for failed timers.
             if step == STEPS / 2 && self.last_protocol > 4 {
-                self.must(COUNCIL, Gov::HandOver.body());
+                self.send_ok(COUNCIL, Gov::HandOver.body());
             }
 
-            match self.below(20) {
-                0 | 1 => self.incident(),
+            match self.random_below(20) {
+                0 | 1 => self.run_incident(),
                 2 => {
                     let pause = self.pick(&[MINUTE, MINUTE, HOUR, DAY, 4 * DAY]).unwrap();
                     self.pass(pause);
@@ -366,7 +366,7 @@ fn seeds() -> std::ops::Range<u64> {
 #[test]
 fn money_stays_safe_through_any_lifecycle() {
     for seed in seeds() {
-        let world = World::new(seed, NEWEST_PROTOCOL).live();
+        let world = World::new(seed, NEWEST_PROTOCOL).run_to_end();
         assert_eq!(world.violations, BTreeMap::new(), "seed {seed}");
 
         let kinds = actions::KINDS
@@ -391,7 +391,7 @@ fn money_stays_safe_through_any_lifecycle() {
 #[test]
 fn lifecycle_model_finds_the_faults_of_protocol_4() {
     let found = BTreeSet::from_iter(
-        (0..2).flat_map(|seed| World::new(seed, 4).live().violations.into_keys()),
+        (0..2).flat_map(|seed| World::new(seed, 4).run_to_end().violations.into_keys()),
     );
     let expected = [
         Violation::FrozenPointsMoved,

@@ -2,10 +2,10 @@
 
 use wmall_proofs::amount::{self, Opening};
 
-use super::actions::{Deed, by, duty, party};
+use super::actions::{PlannedAction, attempt, duty, party};
 use super::*;
 use crate::shielded::{Act as Shielded, HiddenNote, Move, NOTES};
-use crate::tests::privacy::shielded::{action, opening, register};
+use crate::tests::privacy::shielded::{opening, register, unproven_move};
 
 const UNITS: u64 = 700;
 
@@ -61,24 +61,28 @@ impl World {
         ))
     }
 
-    pub(super) fn shield(&mut self, who: u8) -> Option<Deed> {
-        by(
+    pub(super) fn shield(&mut self, who: u8) -> Option<PlannedAction> {
+        attempt(
             who,
-            in_point(action(&[], (UNITS, 0), &[self.new_note(who)])),
+            in_point(unproven_move(&[], (UNITS, 0), &[self.new_note(who)])),
         )
     }
 
-    pub(super) fn pay_hidden(&mut self, to: u8) -> Option<Deed> {
+    pub(super) fn pay_hidden(&mut self, to: u8) -> Option<PlannedAction> {
         let (owner, input) = self.any_note()?;
-        by(
+        attempt(
             owner,
-            in_point(action(&[input], (0, 0), &[self.new_note(to)])),
+            in_point(unproven_move(&[input], (0, 0), &[self.new_note(to)])),
         )
     }
 
-    pub(super) fn unshield(&mut self, _: u8) -> Option<Deed> {
+    pub(super) fn unshield(&mut self, _: u8) -> Option<PlannedAction> {
         let (owner, input) = self.any_note()?;
-        duty(owner, in_point(action(&[input], (0, UNITS), &[])), &[])
+        duty(
+            owner,
+            in_point(unproven_move(&[input], (0, UNITS), &[])),
+            &[],
+        )
     }
 
     /// Adds the range proof of a hidden payment.

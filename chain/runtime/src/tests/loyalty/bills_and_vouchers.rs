@@ -29,7 +29,7 @@ impl Chain {
         let unsigned = Unsigned {
             fee_payer,
             signatures: keys.len() as u8,
-            ..self.by(who, claim.body()).unsigned
+            ..self.signed_by(who, claim.body()).unsigned
         };
 
         match self.one(signed(unsigned, keys)).unwrap().0 {
@@ -40,7 +40,7 @@ impl Chain {
 }
 
 #[test]
-fn a_bill_is_paid_once_with_several_kinds_of_points() {
+fn bill_is_paid_once_with_several_kinds_of_points() {
     let mut chain = Chain::consortium().upgraded().with("ledger.restricted", 1);
     chain.ok(TEA, award(TEA, "a", wallet(CAROL), 100));
     chain.ok(NOODLE, award(NOODLE, "a", wallet(CAROL), 2000));
@@ -101,7 +101,7 @@ fn a_bill_is_paid_once_with_several_kinds_of_points() {
 }
 
 #[test]
-fn a_voucher_moves_its_sale_once_and_brings_an_allowance() {
+fn voucher_is_claimed_once_and_grants_allowance() {
     for seconds in [0, 3600] {
         let mut chain = Chain::consortium().upgraded().with("ledger.restricted", 1);
         let refund = |reference, units| {

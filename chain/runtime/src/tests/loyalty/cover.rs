@@ -5,7 +5,7 @@ use crate::settlement::LIABILITIES;
 use crate::tests::fixtures::upgrades::*;
 
 #[test]
-fn bought_points_stay_covered_until_the_claim_period_ends() {
+fn bought_points_stay_covered_in_claim_period() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(ALICE, buy(TEA, 9000));
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 5000));
@@ -21,7 +21,7 @@ fn bought_points_stay_covered_until_the_claim_period_ends() {
 }
 
 #[test]
-fn a_statement_shows_each_movement_and_the_deposit_follows_the_points() {
+fn liabilities_and_required_deposit_track_points() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "first", wallet(ALICE), 1000));
     chain.pass(30 * DAY);
@@ -75,7 +75,7 @@ fn a_statement_shows_each_movement_and_the_deposit_follows_the_points() {
 }
 
 #[test]
-fn a_defaulted_listing_is_reported_liquidated_and_written_off() {
+fn defaulted_listing_is_liquidated_and_written_off() {
     let mut chain = Chain::consortium().upgraded();
     let listing =
         |chain: &Chain| crate::reserve::basket(Reader(&chain.state), chain.time()).unwrap()[0];
@@ -113,7 +113,7 @@ fn a_defaulted_listing_is_reported_liquidated_and_written_off() {
 }
 
 #[test]
-fn a_pending_award_cannot_be_sold_before_its_refund() {
+fn pending_award_cannot_be_sold_before_refund() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, Points::SetPending { seconds: 3600 }.body());
     for (sale, units) in [("whole", None), ("part", Some(40))] {
@@ -143,7 +143,7 @@ fn a_pending_award_cannot_be_sold_before_its_refund() {
 }
 
 #[test]
-fn point_cannot_be_burnt_and_an_upgrade_accounts_for_earlier_burns() {
+fn upgrade_reconciles_and_forbids_point_burns() {
     let mut chain = Chain::unlisted();
     let burn = Act::Burn {
         asset: POINT,
@@ -152,8 +152,8 @@ fn point_cannot_be_burnt_and_an_upgrade_accounts_for_earlier_burns() {
     .body();
 
     let both = vec![
-        chain.by(ALICE, burn.clone()),
-        chain.by(COUNCIL, chain.upgrade(4, &SEATS).body()),
+        chain.signed_by(ALICE, burn.clone()),
+        chain.signed_by(COUNCIL, chain.upgrade(4, &SEATS).body()),
     ];
     chain.run_unchecked(&Modules, both);
     assert!(crate::check_invariants(&chain.state).is_err());
@@ -214,8 +214,12 @@ fn neither_a_new_rate_nor_a_gift_uncovers_bought_points() {
         limit: u64::MAX,
         reference: String::new(),
     };
-    assert!(chain.reason(BOB, strict.body()).contains("purchase price"));
-    assert_eq!(chain.reason(BOB, sell(TEA, 6000)), "");
+    assert!(
+        chain
+            .failure_reason(BOB, strict.body())
+            .contains("purchase price")
+    );
+    assert_eq!(chain.failure_reason(BOB, sell(TEA, 6000)), "");
 
     chain.ok(BOB, sell(TEA, 6000));
     assert_eq!(
@@ -238,7 +242,7 @@ fn points_bought_before_the_upgrade_are_covered() {
 }
 
 #[test]
-fn a_repeated_liquidation_leaves_the_holders_their_share() {
+fn repeated_liquidation_preserves_holders_share() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 2500));
     chain.ok(CAROL, mint(TEA, 250));
@@ -313,7 +317,7 @@ fn fees_on_other_trades_do_not_uncover_bought_points() {
 }
 
 #[test]
-fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
+fn cover_follows_swap_until_card_redeems_points() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "other", wallet(DAVE), 9000));
     chain.ok(ALICE, buy(TEA, 5000));
@@ -327,7 +331,7 @@ fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
         units: 1,
     };
     assert_eq!(
-        chain.jointly(
+        chain.run_with_signers(
             &[ALICE, BOB],
             Market::Swap {
                 with: account(BOB),
@@ -341,8 +345,8 @@ fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
     );
     chain.copy().ok(BOB, sell(TEA, 5000));
 
-    chain.ok(TEA, offer(TEA, 1, BOB));
-    chain.ok(BOB, accept(TEA));
+    chain.ok(TEA, offer_link(TEA, 1, BOB));
+    chain.ok(BOB, accept_link(TEA));
     chain.ok(
         BOB,
         Points::Return {
@@ -367,8 +371,8 @@ fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
     );
     chain.ok(DAVE, sell(TEA, 2000));
 
-    chain.ok(TEA, offer(TEA, 1, CAROL));
-    [accept(TEA), sell(TEA, 3000)]
+    chain.ok(TEA, offer_link(TEA, 1, CAROL));
+    [accept_link(TEA), sell(TEA, 3000)]
         .into_iter()
         .for_each(|body| chain.ok(CAROL, body));
 }
@@ -394,7 +398,7 @@ fn points_bought_from_the_basket_take_over_its_cover() {
 }
 
 #[test]
-fn after_the_claim_period_only_the_basket_reaches_its_cover() {
+fn only_basket_keeps_cover_after_claim_period() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 250));
     chain.ok(CAROL, mint(TEA, 250));
@@ -418,11 +422,11 @@ fn after_the_claim_period_only_the_basket_reaches_its_cover() {
 }
 
 #[test]
-fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
+fn reversal_keeps_cover_of_points_outside_wallet() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "other", wallet(DAVE), 9000));
-    chain.ok(TEA, offer(TEA, 1, ALICE));
-    [accept(TEA), buy(TEA, 5000)]
+    chain.ok(TEA, offer_link(TEA, 1, ALICE));
+    [accept_link(TEA), buy(TEA, 5000)]
         .into_iter()
         .for_each(|body| chain.ok(ALICE, body));
 

@@ -17,10 +17,10 @@ macro_rules! need {
 mod cover;
 
 /// The model's number for the account that collects fees.
-const FEES: u8 = 0;
+const FEE_HOLDER: u8 = 0;
 /// The model's asset number for POINT. A merchant's points have the merchant's number.
 const MONEY: u8 = 0;
-const KINDS: u8 = 26;
+const OPERATION_KINDS: u8 = 26;
 
 /// One random operation. `who` is Alice or Bob, and `small` selects a member number, a reference or a variant.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +43,7 @@ struct Holder {
 
 /// A merchant's settlement statement for one period.
 #[derive(Clone, Default)]
-struct Sheet {
+struct PeriodStatement {
     sold: i64,
     volume: i64,
     bought: i64,
@@ -53,7 +53,7 @@ struct Sheet {
     is_paid: bool,
 }
 
-impl Sheet {
+impl PeriodStatement {
     fn proceeds(&self) -> i64 {
         (self.bought - self.sold - self.fee).max(0)
     }
@@ -70,7 +70,7 @@ struct Shop {
     cover_by: Option<u64>,
     closes_at: u64,
     /// All statements; the last one is open.
-    sheets: Vec<Sheet>,
+    statements: Vec<PeriodStatement>,
     settled_volume: i64,
     /// The merchant's points in the reserve's basket, and the POINT minted against them.
     basket: (i64, i64),
@@ -95,7 +95,7 @@ struct Model {
     withdrawals: BTreeMap<u64, (u8, i64, i64, u64)>,
     last_withdrawal: u64,
     /// The points that `TILL` has awarded, by day.
-    till: BTreeMap<u64, i64>,
+    till_awards: BTreeMap<u64, i64>,
 }
 
 fn ceil(dividend: i128, divisor: i128) -> i64 {
@@ -111,21 +111,21 @@ impl Model {
         for who in [TEA, NOODLE, ALICE, BOB] {
             model.balances.insert(
                 (who, MONEY),
-                (FUNDS - if who <= NOODLE { REQUIRED } else { 0 }) as i64,
+                (FUNDS - if who <= NOODLE { REQUIRED_DEPOSIT } else { 0 }) as i64,
             );
         }
 
         for merchant in [TEA, NOODLE] {
             // The rate was posted in the block after the deposit.
             let joined = chain.deposit(merchant).open.from_ms;
-            let deposit = REQUIRED as i64;
+            let deposit = REQUIRED_DEPOSIT as i64;
             let prices = vec![(
                 0,
                 PRICES[usize::from(merchant) - 1] as i64,
                 joined + 1 + 60 * DAY,
             )];
             let closes_at = joined + 30 * DAY;
-            let sheets = vec![Sheet::default()];
+            let statements = vec![PeriodStatement::default()];
             model.shops.insert(
                 merchant,
                 Shop {
@@ -133,7 +133,7 @@ impl Model {
                     deposit,
                     required: deposit,
                     closes_at,
-                    sheets,
+                    statements,
                     ..Shop::default()
                 },
             );
@@ -150,7 +150,7 @@ impl Model {
         self.shop(merchant).holders.entry(holder).or_default()
     }
 
-    fn has(&self, who: u8, asset: u8) -> i64 {
+    fn balance(&self, who: u8, asset: u8) -> i64 {
         self.balances.get(&(who, asset)).copied().unwrap_or(0)
     }
 
@@ -167,7 +167,7 @@ impl Model {
         (shop.deposit >= 0).then_some(())
     }
 
-    fn is_good(&self, merchant: u8) -> bool {
+    fn is_in_good_standing(&self, merchant: u8) -> bool {
         let shop = &self.shops[&merchant];
         !shop.is_suspended && shop.cover_by.is_none_or(|by| self.now < by)
     }
@@ -189,7 +189,7 @@ impl Model {
             *price
         };
 
-        need!(if self.is_good(merchant) {
+        need!(if self.is_in_good_standing(merchant) {
             self.now < *until
         } else {
             !needs_standing
@@ -213,11 +213,11 @@ impl Model {
         is_cost: bool,
         needs_standing: bool,
     ) -> Option<i64> {
-        let (above, below) = self.price(merchant, is_cost, needs_standing, bps)?;
+        let (numerator, denominator) = self.price(merchant, is_cost, needs_standing, bps)?;
         Some(if is_cost {
-            ceil(above * i128::from(units), below)
+            ceil(numerator * i128::from(units), denominator)
         } else {
-            (above * i128::from(units) / below) as i64
+            (numerator * i128::from(units) / denominator) as i64
         })
     }
 
@@ -242,7 +242,7 @@ impl Model {
             is_buy,
             is_buy,
         )?;
-        if let Some(paid) = self.purchase_price_instead(merchant, who, -units, value) {
+        if let Some(paid) = self.fallback_purchase_price(merchant, who, -units, value) {
             money = money * paid / value;
             value = paid;
         }
@@ -251,13 +251,13 @@ impl Model {
         let reserved = self.reserved(merchant);
         self.add(who, merchant, units)?;
         self.add(who, MONEY, -sign * money)?;
-        self.add(FEES, MONEY, (money - value).abs())?;
+        self.add(FEE_HOLDER, MONEY, (money - value).abs())?;
 
         let shop = self.shop(merchant);
         let before = shop.settled_volume * 30 / 10_000;
         shop.settled_volume += if shop.is_spread { 0 } else { value };
         let fee = shop.settled_volume * 30 / 10_000 - before;
-        let sheet = shop.sheets.last_mut()?;
+        let sheet = shop.statements.last_mut()?;
         *if is_buy {
             &mut sheet.bought
         } else {
@@ -285,7 +285,7 @@ impl Model {
     }
 
     fn award(&mut self, merchant: u8, holder: u8, units: i64) -> Option<()> {
-        need!(self.is_good(merchant));
+        need!(self.is_in_good_standing(merchant));
         let found = self.holder(merchant, holder);
         let rest = (units - found.debt).max(0);
         found.debt = (found.debt - units).max(0);
@@ -311,7 +311,9 @@ impl Model {
         };
         let held = units.min(found.balance);
         let taken = wallet.map_or(0, |wallet| {
-            (units - held).min(limit).min(self.has(wallet, merchant))
+            (units - held)
+                .min(limit)
+                .min(self.balance(wallet, merchant))
         });
 
         let balance = found.balance - held;
@@ -329,7 +331,7 @@ impl Model {
         Some(())
     }
 
-    fn accept(&mut self, merchant: u8, who: u8) -> Option<()> {
+    fn accept_link(&mut self, merchant: u8, who: u8) -> Option<()> {
         let offered = self.shop(merchant).offers.remove(&who);
         let offered = offered.filter(|member| self.holder(merchant, *member).offered == Some(who));
         let member = offered.or(self.shop(merchant).links.get(&who).copied())?;
@@ -355,7 +357,7 @@ impl Model {
     }
 
     fn post_rate(&mut self, merchant: u8, price: i64, valid: u64) -> Option<()> {
-        need!(self.is_good(merchant));
+        need!(self.is_in_good_standing(merchant));
         let now = self.now;
         let prices = &mut self.shop(merchant).prices;
         prices.retain(|price| price.0 <= now);
@@ -377,7 +379,7 @@ impl Model {
         Some(())
     }
 
-    fn pay(&mut self, merchant: u8, index: usize, refund: i64) -> Option<()> {
+    fn pay_statement(&mut self, merchant: u8, index: usize, refund: i64) -> Option<()> {
         let cover = self.cover(merchant);
         let shop = self.shop(merchant);
         let kept = if shop.is_suspended {
@@ -386,31 +388,31 @@ impl Model {
             shop.required.max(cover)
         };
 
-        let sheet = &mut shop.sheets[index];
+        let sheet = &mut shop.statements[index];
         sheet.is_paid = true;
         let fee = sheet.fee;
         let payout = sheet.proceeds().min(shop.deposit + refund - kept).max(0);
         need!(refund <= fee);
 
-        self.add(FEES, MONEY, fee - refund)?;
+        self.add(FEE_HOLDER, MONEY, fee - refund)?;
         self.add(merchant, MONEY, payout)?;
         self.change_deposit(merchant, refund - payout)
     }
 
-    fn close(&mut self, merchant: u8) {
+    fn close_period(&mut self, merchant: u8) {
         let cover = self.cover(merchant);
         let now = self.now;
         let shop = self.shop(merchant);
-        let last = shop.sheets.last_mut().unwrap();
+        let last = shop.statements.last_mut().unwrap();
         last.pay_at = now + 3 * DAY;
         last.volume = last.sold.min(4 * shop.required);
 
         let recent = shop
-            .sheets
+            .statements
             .iter()
             .rev()
             .map(|sheet| sheet.volume)
-            .chain([REQUIRED as i64; 2])
+            .chain([REQUIRED_DEPOSIT as i64; 2])
             .take(3);
         shop.required = ceil(recent.sum::<i64>().into(), 3)
             .max(MIN_DEPOSIT as i64)
@@ -419,9 +421,9 @@ impl Model {
             (shop.deposit < shop.required).then(|| shop.cover_by.unwrap_or(now + 7 * DAY));
 
         shop.closes_at = now + 30 * DAY;
-        shop.sheets.push(Sheet {
+        shop.statements.push(PeriodStatement {
             pay_at: u64::MAX,
-            ..Sheet::default()
+            ..PeriodStatement::default()
         });
     }
 
@@ -439,15 +441,15 @@ impl Model {
         }
 
         for merchant in [TEA, NOODLE] {
-            let last = self.shop(merchant).sheets.len().checked_sub(2);
+            let last = self.shop(merchant).statements.len().checked_sub(2);
             if let Some(last) = last.filter(|last| {
-                let sheet = &self.shops[&merchant].sheets[*last];
+                let sheet = &self.shops[&merchant].statements[*last];
                 !sheet.is_paid && sheet.pay_at <= now
             }) {
-                self.pay(merchant, last, 0);
+                self.pay_statement(merchant, last, 0);
             }
             if self.shop(merchant).closes_at <= now {
-                self.close(merchant);
+                self.close_period(merchant);
             }
         }
     }
@@ -477,7 +479,7 @@ impl Model {
                 self.award(merchant, holder, units)
             }
             2 => {
-                let today = self.till.entry(self.now / DAY).or_default();
+                let today = self.till_awards.entry(self.now / DAY).or_default();
                 *today += units;
                 need!(*today <= STAFF_LIMIT as i64 && merchant == TEA);
                 self.award(merchant, member, units)
@@ -510,7 +512,7 @@ impl Model {
                 self.shop(merchant).offers.insert(who, member);
                 Some(())
             }
-            9 => self.accept(merchant, who),
+            9 => self.accept_link(merchant, who),
             _ => {
                 let member = *self.shop(merchant).links.get(&who)?;
                 let found = self.holder(merchant, member);
@@ -554,7 +556,7 @@ impl Model {
                     return self.add(holder, MONEY, units + fee);
                 }
                 self.attested -= units;
-                self.add(FEES, MONEY, fee)
+                self.add(FEE_HOLDER, MONEY, fee)
             }
             14 => {
                 let new = self.worth(merchant, units, 8000, false, true)?;
@@ -579,7 +581,7 @@ impl Model {
                     .max(ceil((minted * units).into(), points.into()));
 
                 self.shop(merchant).basket = (points - units, (minted - cost).max(0));
-                self.add(FEES, MONEY, (cost - minted).max(0))?;
+                self.add(FEE_HOLDER, MONEY, (cost - minted).max(0))?;
                 self.add(who, MONEY, -cost)
                     .and(self.add(who, merchant, units))?;
                 self.adopt_lot(
@@ -604,7 +606,7 @@ impl Model {
             units,
         } = operation;
         let now = self.now;
-        let last = self.shop(merchant).sheets.len().checked_sub(2);
+        let last = self.shop(merchant).statements.len().checked_sub(2);
 
         // A freeze stops every operation on the merchant's money or points, except those of an
         // arbiter or the council.
@@ -616,13 +618,13 @@ impl Model {
             16 => _ = self.trade(merchant, who, -units)?,
             17 => _ = self.trade(merchant, who, units)?,
             18 => {
-                let (above, below) =
+                let (numerator, denominator) =
                     self.price(3 - merchant, true, true, 10_000 + self.spread(3 - merchant))?;
                 let money = self.trade(merchant, who, -units)?;
                 self.trade(
                     3 - merchant,
                     who,
-                    (i128::from(money) * below / above) as i64,
+                    (i128::from(money) * denominator / numerator) as i64,
                 )?;
             }
             19 => self.post_rate(
@@ -631,7 +633,7 @@ impl Model {
                 u64::from(small + 1) * 5 * DAY,
             )?,
             20 => {
-                need!(self.is_good(merchant));
+                need!(self.is_in_good_standing(merchant));
                 self.shop(merchant).is_spread = small % 2 == 0;
             }
             21 => self
@@ -641,25 +643,25 @@ impl Model {
                 let cover = self.cover(merchant);
                 let shop = self.shop(merchant);
                 let unpaid: i64 = shop
-                    .sheets
+                    .statements
                     .iter()
                     .filter(|sheet| !sheet.is_paid)
-                    .map(Sheet::proceeds)
+                    .map(PeriodStatement::proceeds)
                     .sum();
                 need!(shop.deposit - units * 100 >= cover.max(shop.required + unpaid));
                 self.add(merchant, MONEY, units * 100)
                     .and(self.change_deposit(merchant, -units * 100))?;
             }
             23 => {
-                let sheet = &mut self.shop(merchant).sheets[last?];
+                let sheet = &mut self.shop(merchant).statements[last?];
                 need!(!sheet.is_paid && !sheet.is_disputed);
                 sheet.is_disputed = true;
                 sheet.pay_at = now + 14 * DAY;
             }
             24 => {
-                let sheet = &self.shop(merchant).sheets[last?];
+                let sheet = &self.shop(merchant).statements[last?];
                 need!(sheet.is_disputed && !sheet.is_paid);
-                self.pay(merchant, last?, units / 10)?;
+                self.pay_statement(merchant, last?, units / 10)?;
             }
             _ => self.shop(merchant).is_suspended = small == 0,
         }
@@ -681,7 +683,7 @@ impl Model {
         let sale = format!("sale {small}");
         let new = format!("step {step}");
         let withdrawal = self.last_withdrawal;
-        let period = self.shops[&merchant].sheets.len() as u32 - 1;
+        let period = self.shops[&merchant].statements.len() as u32 - 1;
 
         match kind {
             0 => (merchant, award(merchant, &sale, wallet(who), units)),
@@ -726,9 +728,9 @@ impl Model {
                 }
                 .body(),
             ),
-            8 => (merchant, offer(merchant, small % 3, who)),
-            9 => (who, accept(merchant)),
-            10 => (who, give_back(merchant, units)),
+            8 => (merchant, offer_link(merchant, small % 3, who)),
+            9 => (who, accept_link(merchant)),
+            10 => (who, return_points(merchant, units)),
             11 => (GATEWAY, attest(who, units, &new)),
             12 => (who, withdraw(units * 50, &new)),
             13 if small % 2 == 0 => (GATEWAY, Reserve::Decline { withdrawal }.body()),
@@ -776,7 +778,11 @@ impl Model {
 
     fn assert_matches(&self, chain: &Chain) {
         for (&(who, of), units) in &self.balances {
-            let id = if who == FEES { fee_pot() } else { account(who) };
+            let id = if who == FEE_HOLDER {
+                fee_pot()
+            } else {
+                account(who)
+            };
             assert_eq!(
                 chain.held(&id, asset(of)) as i64,
                 *units,
@@ -804,7 +810,7 @@ impl Model {
                     shop.deposit,
                     shop.required,
                     shop.cover_by,
-                    shop.sheets.len()
+                    shop.statements.len()
                 )
             );
 
@@ -814,7 +820,7 @@ impl Model {
                     if *who >= ALICE {
                         wallet(*who)
                     } else {
-                        number(*who)
+                        member_number(*who)
                     },
                 );
                 assert_eq!(
@@ -849,7 +855,7 @@ fn random_histories_match_the_model() {
                 .get(usize::from(random[0] % 24))
                 .unwrap_or(&0);
 
-            let kind = random[1] % KINDS;
+            let kind = random[1] % OPERATION_KINDS;
             let merchant = TEA + random[2] % 2;
             let who = ALICE + random[3] % 2;
             let units = 1 + i64::from(random[5]) * i64::from(random[6] % 4) / 3;
@@ -882,7 +888,7 @@ fn random_histories_match_the_model() {
 
     assert_eq!(
         seen.len(),
-        usize::from(KINDS),
+        usize::from(OPERATION_KINDS),
         "only these operations ever succeeded: {seen:?}"
     );
 }

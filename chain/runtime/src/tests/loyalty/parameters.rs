@@ -5,7 +5,7 @@ use wmall_ledger::Runtime;
 use crate::tests::fixtures::consortium::*;
 
 /// Sets one parameter on a running consortium, and checks its effect.
-fn check(name: &str, value: u64) {
+fn check_parameter(name: &str, value: u64) {
     let mut chain = Chain::consortium();
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 100));
 
@@ -26,7 +26,7 @@ fn check(name: &str, value: u64) {
 
     let ms = value.saturating_mul(1000);
     let share = |units: u64| units * value / 10_000;
-    let is_paid = |chain: &Chain| chain.closed(TEA, 1).unwrap().paid.is_some();
+    let is_paid = |chain: &Chain| chain.closed_statement(TEA, 1).unwrap().paid.is_some();
     let flips_after = |chain: &mut Chain, holds: &dyn Fn(&Chain) -> bool| {
         chain.wait(ms - 1);
         assert!(!holds(chain));
@@ -95,7 +95,9 @@ fn check(name: &str, value: u64) {
         }
         "settlement.period_s" => {
             chain.wait(30 * DAY);
-            flips_after(&mut chain, &|chain| chain.closed(TEA, 2).is_some());
+            flips_after(&mut chain, &|chain| {
+                chain.closed_statement(TEA, 2).is_some()
+            });
         }
         "settlement.dispute_s" => {
             chain.wait(30 * DAY);
@@ -129,7 +131,7 @@ fn check(name: &str, value: u64) {
 }
 
 #[test]
-fn every_parameter_works_at_both_ends_and_is_rejected_beyond_them() {
+fn parameters_work_at_bounds_and_fail_beyond() {
     let is_business = |name: &str| {
         ["reserve.", "exchange.", "settlement."]
             .iter()
@@ -144,7 +146,9 @@ fn every_parameter_works_at_both_ends_and_is_rejected_beyond_them() {
         let name = parameter.name;
         let (min, max) = parameter.range;
         println!("{name}");
-        [min, max].into_iter().for_each(|value| check(name, value));
+        [min, max]
+            .into_iter()
+            .for_each(|value| check_parameter(name, value));
 
         for beyond in min.checked_sub(1).into_iter().chain([max + 1]) {
             let set = crate::council::Act::ModuleParameters(vec![(name.into(), beyond)]);

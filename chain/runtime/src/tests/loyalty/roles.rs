@@ -41,11 +41,11 @@ fn every_action_succeeds_for_exactly_its_roles() {
             }
             .body(),
         );
-        chain.ok(who, accept(TEA));
+        chain.ok(who, accept_link(TEA));
     }
 
     chain.ok(ALICE, mint(TEA, 5));
-    chain.ok(ALICE, give_back(TEA, 5));
+    chain.ok(ALICE, return_points(TEA, 5));
     chain.ok(TEA, deposit(TEA, 10));
     chain.wait(30 * DAY);
     chain.ok(NOODLE, dispute(NOODLE, 1));
@@ -95,7 +95,7 @@ fn every_action_succeeds_for_exactly_its_roles() {
             record(TEA, "new", Change::Redeem { member, units: 1 }),
             till,
         ),
-        (offer(TEA, 99, BOB), till),
+        (offer_link(TEA, 99, BOB), till),
         (
             Points::Redeem {
                 merchant: tea,
@@ -105,8 +105,8 @@ fn every_action_succeeds_for_exactly_its_roles() {
             .body(),
             &everyone,
         ),
-        (accept(TEA), &everyone),
-        (give_back(TEA, 1), &everyone),
+        (accept_link(TEA), &everyone),
+        (return_points(TEA, 1), &everyone),
         (
             Reserve::List {
                 merchant: tea,
@@ -163,9 +163,9 @@ fn every_action_succeeds_for_exactly_its_roles() {
     assert_eq!(chain.code(NOODLE, rule(NOODLE, 1, 0)), 1206);
 
     let mut chain = Chain::bare(json!({}));
-    assert_eq!(succeeding(&chain, &founding()[0].1), council);
+    assert_eq!(succeeding(&chain, &founding_transactions()[0].1), council);
 
-    founding()
+    founding_transactions()
         .into_iter()
         .take(7)
         .for_each(|(who, body)| chain.ok(who, body));
@@ -183,7 +183,7 @@ fn every_action_succeeds_for_exactly_its_roles() {
 }
 
 #[test]
-fn a_merchant_cannot_issue_its_points_around_the_module() {
+fn merchant_cannot_issue_its_points_directly() {
     let issue = Act::Issue {
         asset: asset(TEA),
         to: account(TEA),
@@ -199,18 +199,21 @@ fn a_merchant_cannot_issue_its_points_around_the_module() {
 fn staff_have_a_daily_limit_and_retries_do_not_count() {
     let mut chain = Chain::consortium();
     for _ in 0..2 {
-        chain.ok(TILL, award(TEA, "a", number(1), STAFF_LIMIT));
+        chain.ok(TILL, award(TEA, "a", member_number(1), STAFF_LIMIT));
     }
-    assert_eq!(chain.code(TILL, award(TEA, "b", number(1), 1)), 804);
-    assert_eq!(chain.code(TILL, offer(TEA, 1, BOB)), 804);
+    assert_eq!(chain.code(TILL, award(TEA, "b", member_number(1), 1)), 804);
+    assert_eq!(chain.code(TILL, offer_link(TEA, 1, BOB)), 804);
 
     chain.ok(FINANCE, deposit(TEA, 1000));
     assert_eq!(chain.code(FINANCE, take_excess(TEA, STAFF_LIMIT + 1)), 804);
     chain.ok(FINANCE, take_excess(TEA, STAFF_LIMIT));
-    assert_eq!(chain.has(TEA, POINT), FUNDS - REQUIRED + STAFF_LIMIT);
+    assert_eq!(
+        chain.has(TEA, POINT),
+        FUNDS - REQUIRED_DEPOSIT + STAFF_LIMIT
+    );
 
     chain.wait(DAY);
-    chain.ok(TILL, award(TEA, "b", number(1), 1));
+    chain.ok(TILL, award(TEA, "b", member_number(1), 1));
 }
 
 #[test]
@@ -226,7 +229,7 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
             .is_some()
     };
 
-    founding()
+    founding_transactions()
         .into_iter()
         .for_each(|(who, body)| chain.ok(who, body));
     chain.ok(COUNCIL, admit(shop, Role::Merchant));
@@ -243,7 +246,7 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
     }
     chain.ok(TEA, award(TEA, "a", wallet(customer), 5));
 
-    let alone = chain.by(customer, sell(TEA, 5));
+    let alone = chain.signed_by(customer, sell(TEA, 5));
     assert_eq!(chain.one(alone.clone()), Err(Skipped::NotPermitted));
 
     let sponsored = signed(
@@ -306,7 +309,7 @@ fn another_module_cannot_reclaim_issue_or_post() {
         Intruder(|context| _ = context.allow_reclaim(POINTS)),
         Intruder(|context| _ = context.set_permit(&account(BOB), true)),
         Intruder(|context| _ = crate::points::issue_bought(context, &account(TEA), 1)),
-        Intruder(|context| _ = crate::members::spend(context, &account(TEA), 1)),
+        Intruder(|context| _ = crate::members::charge_daily_limit(context, &account(TEA), 1)),
         Intruder(|context| {
             let posting = crate::settlement::Posting {
                 points: 0,
@@ -320,7 +323,7 @@ fn another_module_cannot_reclaim_issue_or_post() {
     ];
 
     for (number, intruder) in intruders.iter().enumerate() {
-        let transaction = chain.by(
+        let transaction = chain.signed_by(
             0,
             Body {
                 module: 99,

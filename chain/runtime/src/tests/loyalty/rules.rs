@@ -4,7 +4,7 @@ use crate::points::MAX_ENTRIES;
 use crate::tests::fixtures::consortium::*;
 
 #[test]
-fn a_reversal_that_finds_too_few_points_leaves_a_debt() {
+fn reversal_with_too_few_points_leaves_debt() {
     let mut chain = Chain::consortium();
     let reverse = |reference, units| {
         record(
@@ -48,24 +48,24 @@ fn a_reversal_that_finds_too_few_points_leaves_a_debt() {
 }
 
 #[test]
-fn link_needs_both_parties_and_limits_reversals_to_linked_points() {
+fn link_needs_both_parties_and_limits_reversals() {
     let mut chain = Chain::consortium();
-    chain.ok(TEA, award(TEA, "a", number(1), 40));
+    chain.ok(TEA, award(TEA, "a", member_number(1), 40));
     chain.ok(ALICE, buy(TEA, 100));
 
-    assert_eq!(chain.code(ALICE, accept(TEA)), 906);
-    chain.ok(TEA, offer(TEA, 1, BOB));
-    chain.ok(TEA, offer(TEA, 1, ALICE));
-    assert_eq!(chain.code(BOB, accept(TEA)), 906);
-    chain.ok(ALICE, accept(TEA));
-    assert_eq!(chain.code(TILL, offer(TEA, 1, BOB)), 803);
+    assert_eq!(chain.code(ALICE, accept_link(TEA)), 906);
+    chain.ok(TEA, offer_link(TEA, 1, BOB));
+    chain.ok(TEA, offer_link(TEA, 1, ALICE));
+    assert_eq!(chain.code(BOB, accept_link(TEA)), 906);
+    chain.ok(ALICE, accept_link(TEA));
+    assert_eq!(chain.code(TILL, offer_link(TEA, 1, BOB)), 803);
 
-    chain.ok(TEA, award(TEA, "b", number(1), 10));
-    chain.ok(ALICE, give_back(TEA, 15));
+    chain.ok(TEA, award(TEA, "b", member_number(1), 10));
+    chain.ok(ALICE, return_points(TEA, 15));
     assert_eq!(
         (
             chain.has(ALICE, asset(TEA)),
-            chain.card(TEA, number(1)).balance
+            chain.card(TEA, member_number(1)).balance
         ),
         (135, 15)
     );
@@ -84,14 +84,14 @@ fn link_needs_both_parties_and_limits_reversals_to_linked_points() {
     assert_eq!(
         (
             chain.has(ALICE, asset(TEA)),
-            chain.card(TEA, number(1)).debt
+            chain.card(TEA, member_number(1)).debt
         ),
         (100, 950)
     );
 }
 
 #[test]
-fn the_largest_batch_fits_a_transaction_and_is_atomic() {
+fn largest_batch_fits_transaction_and_is_atomic() {
     let mut chain = Chain::consortium();
     let entry = |n: usize| Entry {
         reference: format!("{n:0>128}"),
@@ -109,7 +109,7 @@ fn the_largest_batch_fits_a_transaction_and_is_atomic() {
     };
 
     let largest = batch((0..MAX_ENTRIES).map(entry).collect());
-    assert!(encode(&chain.by(TEA, largest.clone())).len() <= wmall_ledger::MAX_TRANSACTION);
+    assert!(encode(&chain.signed_by(TEA, largest.clone())).len() <= wmall_ledger::MAX_TRANSACTION);
     chain.ok(TEA, largest);
 
     assert_eq!(
@@ -133,7 +133,7 @@ fn the_largest_batch_fits_a_transaction_and_is_atomic() {
 }
 
 #[test]
-fn a_withdrawal_is_paid_declined_or_returned() {
+fn withdrawal_is_paid_declined_or_returned() {
     let mut chain = Chain::consortium();
     chain.ok(GATEWAY, attest(ALICE, FUNDS, &format!("funds {ALICE}")));
     for reference in ["1", "2", "3", "3"] {
@@ -165,7 +165,7 @@ fn a_withdrawal_is_paid_declined_or_returned() {
 }
 
 #[test]
-fn minting_stops_at_the_ceiling_and_when_the_basket_loses_value() {
+fn minting_stops_at_ceiling_or_if_basket_devalues() {
     let mut chain = Chain::consortium();
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 1000));
     assert_eq!(chain.code(ALICE, mint(TEA, 251)), 1006);
@@ -238,7 +238,7 @@ fn rate_changes_are_delayed_and_limited_and_rates_expire() {
 }
 
 #[test]
-fn a_conversion_is_atomic_limited_and_counts_once() {
+fn conversion_is_atomic_limited_and_idempotent() {
     let mut chain = Chain::consortium();
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 10));
     chain.ok(NOODLE, set_mode(NOODLE, FeeMode::Spread));
@@ -275,12 +275,12 @@ fn a_conversion_is_atomic_limited_and_counts_once() {
             chain.deposit(NOODLE).open.closing,
             chain.held(&fee_pot(), POINT)
         ),
-        (REQUIRED + 496, 3)
+        (REQUIRED_DEPOSIT + 496, 3)
     );
 }
 
 #[test]
-fn an_overdue_shortfall_stops_awards_but_not_sales() {
+fn overdue_shortfall_stops_awards_but_not_sales() {
     let mut chain = Chain::consortium();
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 1000));
     chain.ok(ALICE, sell(TEA, 300));
@@ -316,28 +316,28 @@ fn round_trips_can_only_double_the_requirement() {
     chain.ok(ALICE, buy(TEA, 9000));
     chain.ok(ALICE, sell(TEA, 9000));
     chain.wait(30 * DAY);
-    assert_eq!(chain.deposit(TEA).required, 2 * REQUIRED);
+    assert_eq!(chain.deposit(TEA).required, 2 * REQUIRED_DEPOSIT);
 }
 
 #[test]
-fn a_statement_is_paid_net_after_its_window_or_a_ruling() {
+fn statement_is_paid_net_after_window_or_ruling() {
     let mut chain = Chain::consortium();
     chain.ok(ALICE, buy(TEA, 500));
     chain.ok(ALICE, sell(TEA, 100));
     assert_eq!(chain.code(TEA, dispute(TEA, 1)), 1204);
 
     chain.wait(30 * DAY);
-    let statement = chain.closed(TEA, 1).unwrap();
+    let statement = chain.closed_statement(TEA, 1).unwrap();
     assert_eq!(
         (statement.period.net(), statement.hash),
         (40_000 - 180, chain.deposit(TEA).open.previous)
     );
     // The requirement is 43,334. The net is not part of the excess.
-    assert_eq!(chain.deposit(TEA).excess(), REQUIRED - 43_334);
+    assert_eq!(chain.deposit(TEA).excess(), REQUIRED_DEPOSIT - 43_334);
 
     let paid = |chain: &Chain| {
         (
-            chain.has(TEA, POINT) - (FUNDS - REQUIRED),
+            chain.has(TEA, POINT) - (FUNDS - REQUIRED_DEPOSIT),
             chain.held(&fee_pot(), POINT),
         )
     };
@@ -365,7 +365,7 @@ fn a_statement_is_paid_net_after_its_window_or_a_ruling() {
     chain.wait(DAY);
     assert_eq!(
         (paid(&chain), chain.deposit(TEA).open.closing),
-        ((39_820, 100), REQUIRED + 80)
+        ((39_820, 100), REQUIRED_DEPOSIT + 80)
     );
 }
 

@@ -17,7 +17,7 @@ macro_rules! need {
     };
 }
 
-const KINDS: u8 = 17;
+const OPERATION_KINDS: u8 = 17;
 /// The SKU, the return period and the limit per buyer of each product.
 const GOODS: [(&str, u64, Option<i64>); 3] =
     [("mug", 7, None), ("pot", 0, None), ("rare", 30, Some(4))];
@@ -35,7 +35,7 @@ struct Operation {
 
 /// An order in the model. The arrays have one element per product in `GOODS`.
 #[derive(Clone)]
-struct Deal {
+struct ModelOrder {
     buyer: u8,
     state: OrderState,
     deadline: u64,
@@ -63,7 +63,7 @@ struct Model {
     /// The available, reserved and sold units of each product.
     stock: [[i64; 3]; 3],
     balances: BTreeMap<(u8, AssetId), i64>,
-    deals: Vec<Deal>,
+    deals: Vec<ModelOrder>,
     /// The bids by the start of their week, highest first, and whether the week has started.
     auctions: BTreeMap<u64, (Vec<(u8, i64)>, bool)>,
 }
@@ -92,7 +92,7 @@ impl Model {
         self.missing[good] = (self.missing[good] - covered).min(reserved);
     }
 
-    fn enter(&mut self, at: usize, state: OrderState, days: Option<u64>) {
+    fn enter_state(&mut self, at: usize, state: OrderState, days: Option<u64>) {
         self.deals[at].state = state;
         self.deals[at].deadline = days.map_or(u64::MAX, |days| self.now + days * DAY);
     }
@@ -113,11 +113,11 @@ impl Model {
     fn abandon(&mut self, at: usize, state: OrderState) {
         self.move_stock(self.deals[at].kept, 1, 0);
         self.refund(at, self.deals[at].kept);
-        self.enter(at, state, None);
+        self.enter_state(at, state, None);
     }
 
     fn close(&mut self, at: usize) {
-        let Deal {
+        let ModelOrder {
             buyer,
             escrow,
             has_referrer,
@@ -134,12 +134,12 @@ impl Model {
             if self.is_suspended {
                 0
             } else {
-                escrow * EARN as i64 / 10_000
+                escrow * EARN_RATE as i64 / 10_000
             },
         );
 
         self.deals[at].escrow = 0;
-        self.enter(at, if kept == [0; 3] { Returned } else { Closed }, None);
+        self.enter_state(at, if kept == [0; 3] { Returned } else { Closed }, None);
     }
 
     fn receive(&mut self, at: usize) {
@@ -165,8 +165,8 @@ impl Model {
         self.now = now;
         let is_suspended = self.is_suspended;
         let is_paused =
-            |deal: &Deal| is_suspended && matches!(deal.state, Shipped | Received | Disputed);
-        let next_due = |deals: &[Deal]| {
+            |deal: &ModelOrder| is_suspended && matches!(deal.state, Shipped | Received | Disputed);
+        let next_due = |deals: &[ModelOrder]| {
             (0..deals.len())
                 .filter(|at| deals[*at].deadline <= now && !is_paused(&deals[*at]))
                 .min_by_key(|at| deals[*at].deadline)
@@ -174,7 +174,7 @@ impl Model {
 
         while let Some(at) = next_due(&self.deals) {
             match self.deals[at].state {
-                Returning if is_suspended => self.enter(at, Disputed, Some(14)),
+                Returning if is_suspended => self.enter_state(at, Disputed, Some(14)),
                 Placed | Accepted => self.abandon(at, Expired),
                 state => {
                     self.refund(at, self.deals[at].returning);
@@ -233,7 +233,7 @@ impl Model {
         let prices = self.prices;
         let escrow = (0..3).map(|good| amounts[good] * self.prices[good]).sum();
         self.move_stock(amounts, 0, 1);
-        self.deals.push(Deal {
+        self.deals.push(ModelOrder {
             buyer: who,
             state: Placed,
             deadline: self.now + 3 * DAY,
@@ -266,12 +266,12 @@ impl Model {
         need!(!(self.is_suspended && (is_for_shop || pays_out)));
 
         match (kind, deal.state) {
-            (1, Placed) => self.enter(at, Accepted, Some(7)),
+            (1, Placed) => self.enter_state(at, Accepted, Some(7)),
             (2, Placed | Accepted) => self.abandon(at, Rejected),
             (3, Placed) => self.abandon(at, Cancelled),
             (4, Accepted) => {
                 self.move_stock(deal.kept, 1, 2);
-                self.enter(at, Shipped, Some(14));
+                self.enter_state(at, Shipped, Some(14));
             }
             (5, Shipped) => self.receive(at),
             (6, Received) => {
@@ -287,7 +287,7 @@ impl Model {
                 self.deals[at].returning = if units == [0; 3] { allowed } else { units };
                 self.deals[at].returns = deal.returns + 1;
                 self.deals[at].returning_since = Some(self.now);
-                self.enter(at, Returning, Some(14));
+                self.enter_state(at, Returning, Some(14));
             }
             (7, Returning | Disputed) => {
                 if deal.state == Disputed && deal.returning == [0; 3] {
@@ -297,7 +297,7 @@ impl Model {
                 self.refund(at, deal.returning);
                 self.receive(at);
             }
-            (8, Shipped | Received | Returning) => self.enter(at, Disputed, Some(14)),
+            (8, Shipped | Received | Returning) => self.enter_state(at, Disputed, Some(14)),
             (9, Disputed) => {
                 let refund = amounts[0] * 9000;
                 let penalty = amounts[1] * 700;
@@ -417,7 +417,10 @@ impl Model {
             5 => (buyer, Step::Receive),
             6 => (buyer, send_back(&lines(2))),
             7 => (FINANCE, Step::Refund { restock: small > 0 }),
-            8 => (if state == Returning { TEA } else { buyer }, object()),
+            8 => (
+                if state == Returning { TEA } else { buyer },
+                raise_dispute(),
+            ),
             9 => (
                 ARBITER,
                 ruling(amounts[0] as u64 * 9000, amounts[1] as u64 * 700),
@@ -587,7 +590,7 @@ fn random_histories_match_the_model() {
             let small = usize::from(random[5] % 3);
             let amounts = [6, 7, 8].map(|at| i64::from(random[at] % 4));
             let operation = Operation {
-                kind: kind.unwrap_or(random[9] % KINDS),
+                kind: kind.unwrap_or(random[9] % OPERATION_KINDS),
                 who,
                 order,
                 small,
@@ -614,7 +617,7 @@ fn random_histories_match_the_model() {
 
     assert_eq!(
         seen.len(),
-        usize::from(KINDS),
+        usize::from(OPERATION_KINDS),
         "only these operations ever succeeded: {seen:?}"
     );
 }

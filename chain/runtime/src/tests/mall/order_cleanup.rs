@@ -4,7 +4,7 @@ use crate::mall::{Act as Mall, ORDERS, OrderState, Step, StockChange};
 use crate::tests::fixtures::upgrades::*;
 
 #[test]
-fn a_shop_refunds_in_every_open_state_and_a_buyer_withdraws_a_return() {
+fn shop_can_refund_in_every_open_state() {
     let mut chain = Chain::with_shops().upgraded();
     let steps = [
         (TEA, Step::Accept),
@@ -12,7 +12,7 @@ fn a_shop_refunds_in_every_open_state_and_a_buyer_withdraws_a_return() {
         (ALICE, Step::Receive),
         (ALICE, send_back(&[("mug", 1)])),
         (ALICE, Step::WithdrawReturn),
-        (ALICE, object()),
+        (ALICE, raise_dispute()),
     ];
 
     for (who, body) in [(ALICE, order(purchase(&[("mug", 3)])))]
@@ -43,7 +43,7 @@ fn a_shop_refunds_in_every_open_state_and_a_buyer_withdraws_a_return() {
 }
 
 #[test]
-fn a_rejected_order_returns_only_counted_stock() {
+fn rejected_order_returns_only_counted_stock() {
     let mut chain = Chain::with_shops().upgraded();
     chain.ok(ALICE, order(purchase(&[("mug", 5)])));
 
@@ -74,7 +74,7 @@ fn a_rejected_order_returns_only_counted_stock() {
 }
 
 #[test]
-fn finished_orders_leave_the_state_after_the_retention() {
+fn finished_orders_are_pruned_after_retention() {
     let mut chain = Chain::with_shops();
     chain.buy_and_close(ALICE, &[("mug", 1)]);
     let mut chain = chain.upgraded().with("mall.retention_s", 10);

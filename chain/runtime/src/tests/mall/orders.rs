@@ -10,7 +10,7 @@ const TOTAL: u64 = 2 * 10_000 + 25_050;
 
 /// Returns one chain per order state, with order 1 in that state. `Disputed` appears twice: first
 /// raised by the buyer, then by the merchant.
-fn every_state() -> Vec<(OrderState, Chain)> {
+fn chains_in_every_state() -> Vec<(OrderState, Chain)> {
     let mut placed = Chain::with_shops();
     placed.ok(
         ALICE,
@@ -36,8 +36,8 @@ fn every_state() -> Vec<(OrderState, Chain)> {
     expired.pass(3 * DAY);
 
     vec![
-        (Disputed, after(&shipped, &[(ALICE, object())])),
-        (Disputed, after(&returning, &[(TEA, object())])),
+        (Disputed, after(&shipped, &[(ALICE, raise_dispute())])),
+        (Disputed, after(&returning, &[(TEA, raise_dispute())])),
         (Closed, after(&received, &[(ALICE, Step::Close)])),
         (
             Returned,
@@ -94,7 +94,7 @@ fn every_step_is_tried_in_every_state_by_every_role() {
             vec![(Returning, cashier, Received)],
         ),
         (
-            object(),
+            raise_dispute(),
             vec![
                 (Shipped, buyer, Disputed),
                 (Received, buyer, Disputed),
@@ -111,7 +111,7 @@ fn every_step_is_tried_in_every_state_by_every_role() {
         (rate("mug", 4), vec![(Closed, buyer, Closed)]),
     ];
 
-    for (state, base) in every_state() {
+    for (state, base) in chains_in_every_state() {
         assert_eq!(base.order(1).order.state, state);
         for (next, rules) in &allowed {
             for who in [
@@ -140,7 +140,7 @@ fn every_step_is_tried_in_every_state_by_every_role() {
 #[test]
 fn every_open_state_has_its_deadline_and_default_outcome() {
     let mut disputes = [(14, Closed, 0), (14, Received, 10_000)].into_iter();
-    for (state, mut chain) in every_state() {
+    for (state, mut chain) in chains_in_every_state() {
         let (days, next, refunded) = match state {
             Placed => (3, Expired, TOTAL),
             Accepted => (7, Expired, TOTAL),
@@ -186,12 +186,12 @@ fn every_open_state_has_its_deadline_and_default_outcome() {
 
 #[test]
 fn closing_divides_the_payment_and_adds_to_the_statement() {
-    let (_, mut chain) = every_state().pop().unwrap();
+    let (_, mut chain) = chains_in_every_state().pop().unwrap();
     let before = chain.has(TEA, POINT);
     let income = chain.held(&income_account(), POINT);
 
     chain.ok(FINANCE, step(1, Step::Refund { restock: false }));
-    let closing = chain.by(ALICE, step(1, Step::Close));
+    let closing = chain.signed_by(ALICE, step(1, Step::Close));
     let Outcome::Done(receipt) = chain.run(vec![closing.clone()]).outcomes.remove(0) else {
         panic!()
     };
@@ -245,7 +245,7 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
 
     let pending: Vec<Line> = chain.ask("settlement", json!({ "sales": account(TEA) }));
     chain.pass(30 * DAY);
-    let period = chain.closed(TEA, 1).unwrap().period;
+    let period = chain.closed_statement(TEA, 1).unwrap().period;
     assert_eq!(
         Vec::from_iter(pending.iter().map(Line::signed)),
         [45_050, -10_000, -701, -1752, -32_597]
@@ -253,7 +253,7 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
     assert_eq!((&period.lines[1..], period.net()), (&pending[..], 0));
 
     chain.pass(30 * DAY);
-    assert_eq!(chain.closed(TEA, 2).unwrap().period.lines, []);
+    assert_eq!(chain.closed_statement(TEA, 2).unwrap().period.lines, []);
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn one_of_a_hundred_buyers_gets_the_last_item() {
 
     let all = chain
         .new_buyers(100)
-        .map(|who| chain.by(who, order(purchase(&[("last", 1)]))))
+        .map(|who| chain.signed_by(who, order(purchase(&[("last", 1)]))))
         .collect();
     let code = |outcome| {
         if let Outcome::Done(receipt) = outcome {
@@ -289,7 +289,7 @@ fn one_of_a_hundred_buyers_gets_the_last_item() {
 }
 
 #[test]
-fn an_order_converts_points_and_keeps_to_the_buyers_limits() {
+fn order_converts_points_within_buyer_limits() {
     let mut chain = Chain::with_shops();
     chain.ok(TEA, award(TEA, "a", wallet(REFERRER), 150));
     let sale = |units, limit| {
@@ -414,7 +414,7 @@ fn an_order_converts_points_and_keeps_to_the_buyers_limits() {
 }
 
 #[test]
-fn nobody_decides_on_an_order_in_which_they_have_an_interest() {
+fn conflict_of_interest_blocks_order_steps() {
     let mut chain = Chain::with_shops();
     [ARBITER, TILL]
         .into_iter()
@@ -436,21 +436,21 @@ fn nobody_decides_on_an_order_in_which_they_have_an_interest() {
         assert_eq!(chain.code(buyer, step(id, Step::Accept)), 1707);
 
         chain.fulfil(id);
-        chain.ok(buyer, step(id, object()));
+        chain.ok(buyer, step(id, raise_dispute()));
         assert_eq!(chain.code(ARBITER, step(id, ruling(1, 0))), 1707);
     }
 }
 
 #[test]
-fn a_merchant_cannot_disqualify_an_arbiter_by_hiring_it() {
-    let (_, mut chain) = every_state().remove(0);
+fn hiring_an_arbiter_does_not_disqualify_it() {
+    let (_, mut chain) = chains_in_every_state().remove(0);
     chain.ok(TEA, hire(ARBITER, Right::Till, 0));
     chain.ok(ARBITER, step(1, ruling(TOTAL, 1)));
 }
 
 #[test]
-fn a_refund_counts_against_the_daily_limit_of_staff() {
-    let (_, mut chain) = every_state().pop().unwrap();
+fn refund_counts_against_staff_daily_limit() {
+    let (_, mut chain) = chains_in_every_state().pop().unwrap();
     for (daily_limit, code) in [(9999, 804), (10_000, 0)] {
         chain.ok(TEA, hire(FINANCE, Right::Finance, daily_limit));
         assert_eq!(
@@ -461,8 +461,8 @@ fn a_refund_counts_against_the_daily_limit_of_staff() {
 }
 
 #[test]
-fn on_a_restricted_chain_only_placing_an_order_needs_a_permit() {
-    let (_, mut chain) = every_state().remove(9);
+fn only_placing_an_order_needs_a_permit() {
+    let (_, mut chain) = chains_in_every_state().remove(9);
     chain.ok(COUNCIL, set("ledger.restricted", 1));
     chain.ok(
         COUNCIL,
@@ -475,7 +475,7 @@ fn on_a_restricted_chain_only_placing_an_order_needs_a_permit() {
     chain.epoch = Epoch(chain.epoch.0 + 1);
 
     assert_eq!(chain.code(ALICE, order(purchase(&[("mug", 1)]))), 7);
-    [Step::Receive, object(), Step::Close, rate("mug", 1)]
+    [Step::Receive, raise_dispute(), Step::Close, rate("mug", 1)]
         .into_iter()
         .for_each(|next| chain.ok(ALICE, step(1, next)));
 }
@@ -488,7 +488,7 @@ fn late_step_is_rejected_before_the_expiry_runs() {
     for _ in 0..3 {
         let all = buyers
             .clone()
-            .map(|who| chain.by(who, order(purchase(&[("pin", 1)]))))
+            .map(|who| chain.signed_by(who, order(purchase(&[("pin", 1)]))))
             .collect();
         chain.run(all);
     }
@@ -508,7 +508,7 @@ fn late_step_is_rejected_before_the_expiry_runs() {
 
 /// Every line has the longest texts, a limit and its own category, which makes each step as costly as it can be.
 #[test]
-fn the_longest_order_fits_a_transaction_and_reaches_every_default_outcome() {
+fn longest_order_fits_and_reaches_default_outcomes() {
     run_the_longest_order(Chain::with_shops(), |_, _| {});
 }
 
@@ -537,7 +537,10 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
         referrer: Some(account(BOB)),
         ..purchase(&lines(3))
     });
-    assert!(encode(&chain.by(ALICE, longest.clone())).len() < wmall_ledger::MAX_TRANSACTION - 1024);
+    assert!(
+        encode(&chain.signed_by(ALICE, longest.clone())).len()
+            < wmall_ledger::MAX_TRANSACTION - 1024
+    );
     chain.ok(ALICE, longest);
 
     let mut expired = chain.copy();
@@ -554,7 +557,7 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
     }
 
     chain.ok(ALICE, step(1, send_back(&lines(1))));
-    chain.ok(TEA, step(1, object()));
+    chain.ok(TEA, step(1, raise_dispute()));
     [14, 7].into_iter().for_each(|days| chain.pass(days * DAY));
     assert_eq!(
         (chain.order(1).order.state, chain.order(1).order.refunded),
@@ -568,7 +571,7 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
 }
 
 #[test]
-fn an_award_that_would_overflow_does_not_block_the_closing() {
+fn overflowing_award_does_not_block_closing() {
     let mut chain = Chain::with_shops();
     chain.ok(TEA, award(TEA, "all", wallet(BOB), u64::MAX - 1));
     let id = chain.buy_and_close(ALICE, &[("mug", 1)]);

@@ -206,7 +206,7 @@ fn shop_chooses_whether_it_pays_uninvited_referrers() {
 }
 
 #[test]
-fn bill_is_refunded_in_what_was_paid() {
+fn bill_is_refunded_in_the_asset_paid() {
     for (in_points, staff, paid_in) in [(true, TILL, asset(TEA)), (false, FINANCE, POINT)] {
         let mut chain = latest();
         chain.ok(TEA, award(TEA, "a", wallet(ALICE), 100));
@@ -265,7 +265,7 @@ fn refund_takes_nothing_from_the_buyer_or_the_stock() {
 }
 
 #[test]
-fn bill_is_refunded_by_a_till_or_by_the_ledger_but_not_both() {
+fn bill_is_not_refunded_by_both_till_and_ledger() {
     for is_till_first in [true, false] {
         let mut chain = latest();
         let bill = Bill {

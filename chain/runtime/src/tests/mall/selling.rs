@@ -82,7 +82,7 @@ fn invited_by(referrer: u8) -> Body {
 impl Chain {
     /// Returns a chain on which `TEA` shares its sales with a data provider, and the `FUNDERS` have
     /// WMALL.
-    fn selling() -> Self {
+    fn with_data_provider() -> Self {
         let mut chain = Self::with_shops().upgraded();
         chain.ok(COUNCIL, admit(PROVIDER, Role::Holder));
         chain.ok(COUNCIL, admit_provider(true));
@@ -114,7 +114,7 @@ impl Chain {
         let all = Vec::from_iter(all);
         let placed = all
             .iter()
-            .map(|(who, lines)| self.by(*who, order(purchase(lines))))
+            .map(|(who, lines)| self.signed_by(*who, order(purchase(lines))))
             .collect();
         self.run(placed);
 
@@ -128,7 +128,7 @@ impl Chain {
         let orders = Vec::from_iter(all.iter().map(|(who, _)| (*who, id(*who))));
 
         for next in [Step::Accept, ship()] {
-            let first = self.by(TEA, open_shop()).unsigned;
+            let first = self.signed_by(TEA, open_shop()).unsigned;
             let steps = orders.iter().zip(first.nonce..).map(|((_, id), nonce)| {
                 signed(
                     Unsigned {
@@ -144,7 +144,7 @@ impl Chain {
 
         let closed = orders
             .iter()
-            .map(|(who, id)| self.by(*who, step(*id, Step::Close)))
+            .map(|(who, id)| self.signed_by(*who, step(*id, Step::Close)))
             .collect();
         self.run(closed);
         self.pass(1);
@@ -163,7 +163,7 @@ impl Chain {
     }
 
     /// Returns the sum of the lines under `heading` in all of an account's statements.
-    fn stated(&self, who: u8, heading: Heading) -> u64 {
+    fn statement_total(&self, who: u8, heading: Heading) -> u64 {
         let lines = self
             .contributor(who)
             .statements
@@ -177,8 +177,8 @@ impl Chain {
 }
 
 #[test]
-fn the_longest_order_fits_with_a_location_sale_prices_and_a_provider() {
-    let mut chain = Chain::selling();
+fn longest_order_fits_with_protocol_4_features() {
+    let mut chain = Chain::with_data_provider();
     chain.ok(
         TEA,
         policy(Policy {
@@ -217,8 +217,8 @@ fn the_longest_order_fits_with_a_location_sale_prices_and_a_provider() {
 }
 
 #[test]
-fn only_the_merchant_and_its_finance_staff_change_how_it_sells() {
-    let mut chain = Chain::selling();
+fn shop_settings_need_merchant_or_finance_staff() {
+    let mut chain = Chain::with_data_provider();
     let merchant = account(TEA);
     let coupon = Coupon {
         code: "A".into(),
@@ -318,8 +318,8 @@ fn only_the_merchant_and_its_finance_staff_change_how_it_sells() {
 }
 
 #[test]
-fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
-    let mut chain = Chain::selling();
+fn extra_accounts_evade_no_buyer_limit_or_block() {
+    let mut chain = Chain::with_data_provider();
     let key = IssuerKey::of_seed(&[3; 32]).unwrap();
     let issuer = account(GATEWAY);
     let purpose = PurposeId {
@@ -421,7 +421,9 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
             pseudonym,
             proof: Vec::new(),
         };
-        let mut unsigned = chain.by(who, Credentials::Enrol(shown).body()).unsigned;
+        let mut unsigned = chain
+            .signed_by(who, Credentials::Enrol(shown).body())
+            .unsigned;
         crate::add_proof(&mut unsigned, |binding| Ok(show(binding)?.1)).unwrap();
         assert_eq!(chain.one(signed(unsigned, &[who])).unwrap().0, 0);
     };
@@ -447,7 +449,7 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
 }
 
 #[test]
-fn ratings_count_earlier_orders_once_and_follow_the_formula() {
+fn ratings_count_pre_upgrade_orders_once() {
     let mut chain = Chain::with_shops();
     chain.buy_and_close(ALICE, &[("mug", 1)]);
     chain.ok(ALICE, order(purchase(&[("mug", 1)])));
@@ -494,8 +496,8 @@ fn ratings_count_earlier_orders_once_and_follow_the_formula() {
 }
 
 #[test]
-fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
-    let mut chain = Chain::selling();
+fn report_levels_reveal_no_group_under_20_buyers() {
+    let mut chain = Chain::with_data_provider();
     let mut goods = ["mug", "pot", "cup", "oolong"].map(|sku| product(sku, 100, 99));
     goods[3].details.category = "Tea".into();
     chain.ok(TEA, list(TEA, goods.into()));
@@ -561,7 +563,7 @@ fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
     assert_eq!(
         [
             chain.has(PROVIDER, POINT),
-            chain.stated(PROVIDER, Heading::ReportsSold)
+            chain.statement_total(PROVIDER, Heading::ReportsSold)
         ],
         [19_600; 2]
     );
@@ -574,8 +576,8 @@ fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
 }
 
 #[test]
-fn trading_with_oneself_loses_even_if_the_market_price_rises() {
-    let mut chain = Chain::selling();
+fn self_trading_loses_even_if_price_rises() {
+    let mut chain = Chain::with_data_provider();
     let units = 100_000 * ONE_WMALL;
     let campaign = Campaign {
         community: units,
@@ -649,7 +651,7 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
     assert!(!earned(&chain).contains(&0));
     assert_eq!(
         [
-            chain.stated(BROKER, Heading::Brokerage),
+            chain.statement_total(BROKER, Heading::Brokerage),
             chain.has(BROKER, POINT)
         ],
         [510; 2]
@@ -658,20 +660,20 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
     chain.ok(NOODLE, set_mode(NOODLE, FeeMode::Spread));
     chain.ok(BOB, buy(NOODLE, 10_000));
     assert!(
-        chain.stated(BOB, Heading::ActivityRewards) > 0,
+        chain.statement_total(BOB, Heading::ActivityRewards) > 0,
         "a spread is a fee"
     );
 }
 
 #[test]
-fn an_advertisers_statements_account_for_every_bid() {
-    let mut chain = Chain::selling();
+fn advertiser_statements_account_for_every_bid() {
+    let mut chain = Chain::with_data_provider();
     let before = chain.has(TEA, WMALL);
     for month in 1..=3 {
         chain.ok(TEA, bid(TEA, &Target::Banner, "mug", 5 * ONE_WMALL));
         assert_eq!(chain.contributor(TEA).statements.len(), month);
-        let held =
-            chain.stated(TEA, Heading::BidsPlaced) - chain.stated(TEA, Heading::BidsReturned);
+        let held = chain.statement_total(TEA, Heading::BidsPlaced)
+            - chain.statement_total(TEA, Heading::BidsReturned);
         assert_eq!([held, before - chain.has(TEA, WMALL)], [5 * ONE_WMALL; 2]);
         chain.pass(31 * DAY);
     }

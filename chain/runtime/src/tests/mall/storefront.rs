@@ -92,7 +92,7 @@ fn only_the_right_keys_change_a_shop() {
 }
 
 #[test]
-fn a_listing_updates_a_product_and_keeps_its_other_variants() {
+fn listing_updates_product_and_keeps_variants() {
     let mut chain = Chain::with_shops();
     chain.ok(ALICE, order(purchase(&[("mug", 3)])));
 
@@ -226,7 +226,7 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
 }
 
 #[test]
-fn chinese_words_are_found_and_auctioned_without_an_index_in_the_state() {
+fn chinese_search_and_ads_need_no_state_index() {
     let mut chain = Chain::with_shops();
     let long = "明前特级正宗杭州西湖龙井浓香型高山春季手工炒制罐装送长辈礼盒绿茶";
     chain.ok(
@@ -359,15 +359,19 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
 }
 
 #[test]
-fn a_bid_below_the_price_setter_is_returned_immediately() {
+fn bid_below_price_setter_is_returned_at_once() {
     let mut chain = Chain::with_shops();
     chain.set_parameter("mall.ad_places", 1);
     chain.ok(COUNCIL, admit(BOB, Role::Merchant));
     chain.ok(GATEWAY, attest(BOB, STAKE, "stake"));
     chain.ok(TEA, give(account(BOB), WMALL, 9 * ONE_WMALL));
-    [deposit(BOB, REQUIRED), create_points("BOB", 0), open_shop()]
-        .into_iter()
-        .for_each(|body| chain.ok(BOB, body));
+    [
+        deposit(BOB, REQUIRED_DEPOSIT),
+        create_points("BOB", 0),
+        open_shop(),
+    ]
+    .into_iter()
+    .for_each(|body| chain.ok(BOB, body));
 
     for (who, whole) in [(BOB, 2), (NOODLE, 3), (TEA, 3)] {
         chain.ok(who, list(who, vec![product("ad", 1, 1)]));
@@ -393,7 +397,7 @@ fn a_bid_below_the_price_setter_is_returned_immediately() {
 }
 
 #[test]
-fn a_market_report_is_sold_after_its_period_and_hides_small_groups() {
+fn report_sells_after_period_and_hides_small_groups() {
     let mut chain = Chain::with_shops();
     chain.ok(
         TEA,

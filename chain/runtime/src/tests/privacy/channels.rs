@@ -4,7 +4,7 @@
 use wmall_ledger::{CertifiedCheckpoint, Position, Reader, council};
 use wmall_rbft::Time;
 
-use super::shielded::third;
+use super::shielded::protocol_3_genesis;
 use crate::channels::{Act, CLAIMED, OUTBOX, PEERS, Side};
 use crate::tests::ledger::light_client::certify;
 use crate::tests::*;
@@ -35,14 +35,14 @@ impl Snapshot {
 }
 
 fn decide(chain: &mut Chain, body: Body) -> u16 {
-    let keys = third(FeeRule::FREE).council;
+    let keys = protocol_3_genesis(FeeRule::FREE).council;
     let members: Vec<u8> = (0..99)
         .filter(|who| keys.keys.contains(&public(*who)))
         .take(keys.threshold.into())
         .collect();
 
     chain
-        .one(chain.next(council(), 0, &members, body))
+        .one(chain.sign_next(council(), 0, &members, body))
         .unwrap()
         .0
 }
@@ -69,15 +69,15 @@ fn connect(chain: &mut Chain, peer: ChainId, side: Side) {
 }
 
 /// Returns a chain under protocol 3. Each `number` gives a different chain id.
-pub(crate) fn other(number: u64) -> Chain {
+pub(crate) fn numbered_chain(number: u64) -> Chain {
     Chain::of(&Genesis {
         time: Time(NOW - number),
-        ..third(FeeRule::FREE)
+        ..protocol_3_genesis(FeeRule::FREE)
     })
 }
 
-fn connected() -> [Chain; 2] {
-    let [mut main, mut side] = [other(0), other(1)];
+fn connected_chains() -> [Chain; 2] {
+    let [mut main, mut side] = [numbered_chain(0), numbered_chain(1)];
     connect(&mut main, side.id, Side::Lock { asset: POINTS });
     connect(
         &mut side,
@@ -102,9 +102,9 @@ pub(crate) fn send(peer: ChainId, to: u8, units: u64, timeout_ms: u64) -> Body {
 }
 
 #[test]
-fn a_dishonest_side_chain_gets_no_more_than_is_locked_for_it() {
-    let [mut main, mut side] = connected();
-    let mut third = other(2);
+fn dishonest_side_chain_cannot_exceed_locked_funds() {
+    let [mut main, mut side] = connected_chains();
+    let mut third = numbered_chain(2);
     connect(&mut main, third.id, Side::Lock { asset: POINTS });
     connect(
         &mut third,
@@ -165,7 +165,7 @@ fn a_dishonest_side_chain_gets_no_more_than_is_locked_for_it() {
 
 #[test]
 fn retired_validators_are_no_longer_trusted() {
-    let [mut main, mut side] = connected();
+    let [mut main, mut side] = connected_chains();
     assert_eq!(main.send(1, send(side.id, 1, 10, 999)), 0);
     let old = Snapshot::of(&mut main, &VALIDATORS);
 
@@ -225,7 +225,7 @@ fn retired_validators_are_no_longer_trusted() {
 
 /// A transfer in the model.
 #[derive(Clone, Copy)]
-struct Sent {
+struct ModelTransfer {
     from: u8,
     to: u8,
     units: u64,
@@ -241,9 +241,9 @@ proptest! {
     fn bridge_conserves_value_with_faulty_relays(
         steps in prop::collection::vec((0..2usize, 0..10u8, 1..3u8, 1..400u64, 0..40usize), 60..120),
     ) {
-        let mut chains = connected();
+        let mut chains = connected_chains();
         let mut balances = [[1000u64; 3], [0; 3]];
-let mut sent = [Vec::<Sent>::new(), Vec::new()];
+let mut sent = [Vec::<ModelTransfer>::new(), Vec::new()];
         let mut snapshots = chains.each_mut().map(|chain| vec![Snapshot::of(chain, &VALIDATORS)]);
 
         for (here, kind, who, units, pick) in steps {
@@ -274,7 +274,7 @@ let timeout_ms = 2 + 3 * pick as u64;
                     prop_assert_eq!(chain.send(who, send(ids[there], to, units, timeout_ms)) == 0, units <= *has);
                     if units <= *has {
                         *has -= units;
-                        sent[here].push(Sent { from: who, to, units, deadline_ms: now + timeout_ms, is_claimed: false, is_settled: false });
+                        sent[here].push(ModelTransfer { from: who, to, units, deadline_ms: now + timeout_ms, is_claimed: false, is_settled: false });
                     }
                 }
                 3..7 => {
@@ -293,7 +293,7 @@ let timeout_ms = 2 + 3 * pick as u64;
                     let id = pick % sent[here].len().max(1);
                     let key = CLAIMED.key(&(ids[here].0.0, id as u64));
                     let (proof, is_honest) = proof_of(&key);
-                    let is_decided = |one: &&mut Sent| snapshot.has(&key) || snapshot.0.checkpoint.time.0 > one.deadline_ms;
+                    let is_decided = |one: &&mut ModelTransfer| snapshot.has(&key) || snapshot.0.checkpoint.time.0 > one.deadline_ms;
                     let due = sent[here].get_mut(id).filter(|one| is_honest && !one.is_settled).filter(is_decided);
                     prop_assert_eq!(chain.send(9, Act::Settle { id: id as u64, proof }.body()) == 0, due.is_some());
                     if let Some(one) = due {
@@ -314,14 +314,14 @@ let timeout_ms = 2 + 3 * pick as u64;
 }
 
 #[test]
-fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
+fn bridge_binds_asset_pauses_and_follows_successor() {
     use crate::channels::BOUND_OUTBOX;
 
     let [mut main, mut side] = [0, 1].map(|age| {
         Chain::of(&Genesis {
             version: Genesis::version_for(4),
             time: Time(NOW - age),
-            ..third(FeeRule::FREE)
+            ..protocol_3_genesis(FeeRule::FREE)
         })
     });
     let peer = main.id.0.0;

@@ -3,7 +3,7 @@
 use wmall_ledger::{Fault, Reader};
 use wmall_proofs::credential::{self, Credential, IssuerKey};
 
-use super::shielded::third;
+use super::shielded::protocol_3_genesis;
 use crate::credentials::{
     Act, Allowance, Enrol, Issuer, PURPOSES, PurposeId, PurposeTerms, WeeklyCertificate,
     end_of_week, header, messages, week_of,
@@ -17,7 +17,7 @@ fn poll(name: &str) -> PurposeId {
     }
 }
 
-fn certified(
+fn issue_credential(
     chain: &Chain,
     (secret, request): &([u8; 64], Vec<u8>),
     issuer: u8,
@@ -67,7 +67,7 @@ fn enrolment(
     change(&mut enrol);
 
     let mut unsigned = chain
-        .next(account(session), 0, &[session], Act::Enrol(enrol).body())
+        .sign_next(account(session), 0, &[session], Act::Enrol(enrol).body())
         .unsigned;
     crate::add_proof(&mut unsigned, |binding| Ok(show(binding)?.1)).unwrap();
     unsigned
@@ -84,8 +84,8 @@ fn enrol(chain: &mut Chain, session: u8, credential: &Credential, change: fn(&mu
 }
 
 #[test]
-fn a_holder_counts_once_whatever_its_session_or_week() {
-    let mut chain = Chain::of(&third(FeeRule::FREE));
+fn holder_counts_once_across_sessions_and_weeks() {
+    let mut chain = Chain::of(&protocol_3_genesis(FeeRule::FREE));
     let [alice, bob] = [(); 2].map(|()| credential::request().unwrap());
     let issuer = Issuer {
         key: IssuerKey::of_seed(&[0; 32]).unwrap().public(),
@@ -151,9 +151,9 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
         );
     }
 
-    let gold = certified(&chain, &alice, 0, "gold");
-    let iron = certified(&chain, &bob, 0, "iron");
-    let forged = certified(&chain, &bob, 9, "gold");
+    let gold = issue_credential(&chain, &alice, 0, "gold");
+    let iron = issue_credential(&chain, &bob, 0, "iron");
+    let forged = issue_credential(&chain, &bob, 9, "gold");
     let bad_proof = Fault::BadProof as u16;
     let vote = || {
         Act::Vote {
@@ -217,7 +217,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
     );
 
     chain.now = end_of_week(0);
-    let renewed = certified(&chain, &alice, 0, "gold");
+    let renewed = issue_credential(&chain, &alice, 0, "gold");
     assert_eq!(
         [
             chain.send(11, vote()),

@@ -2,13 +2,13 @@
 
 use wmall_ledger::Reader;
 
-use super::shielded::{register, third};
+use super::shielded::{protocol_3_genesis, register};
 use crate::private::{Act, RECORDS, record_position};
 use crate::tests::*;
 
 #[test]
-fn only_members_commit_and_a_purge_keeps_the_commitment() {
-    let mut chain = Chain::of(&third(FeeRule::FREE));
+fn only_members_commit_and_purge_keeps_commitment() {
+    let mut chain = Chain::of(&protocol_3_genesis(FeeRule::FREE));
     let collection = || String::from("invoices");
     let id = [7; 32];
     let create = Act::Create {

@@ -9,7 +9,7 @@ use crate::tests::*;
 const BAD_PROOF: u16 = Fault::BadProof as u16;
 
 /// Returns the genesis of a chain that starts at protocol 3.
-pub(crate) fn third(fees: FeeRule) -> Genesis {
+pub(crate) fn protocol_3_genesis(fees: FeeRule) -> Genesis {
     Genesis {
         version: Genesis::version_for(3),
         ..genesis(fees)
@@ -26,8 +26,8 @@ pub(crate) fn register(chain: &mut Chain, who: u8) {
     );
 }
 
-fn enabled(fees: FeeRule) -> Chain {
-    let mut chain = Chain::of(&third(fees));
+fn shielded_chain(fees: FeeRule) -> Chain {
+    let mut chain = Chain::of(&protocol_3_genesis(fees));
     (0..4).for_each(|who| register(&mut chain, who));
 
     let enable = Act::Enable {
@@ -51,7 +51,7 @@ pub(crate) fn opening(units: u64, seed: u64) -> Opening {
 
 /// Builds a `Move` without its range proof. `spend` pairs note ids with openings, and `outputs`
 /// pairs owners with openings.
-pub(crate) fn action(
+pub(crate) fn unproven_move(
     spend: &[(u64, Opening)],
     (shield, unshield): (u64, u64),
     outputs: &[(u8, Opening)],
@@ -83,7 +83,7 @@ fn proven(chain: &Chain, by: &[u8], action: Move, outputs: &[(u8, Opening)]) -> 
     let mut unsigned = Unsigned {
         max_fee: 900,
         ..chain
-            .next(account(by[0]), 0, by, Act::Move(action).body())
+            .sign_next(account(by[0]), 0, by, Act::Move(action).body())
             .unsigned
     };
 
@@ -106,7 +106,7 @@ fn send(
         .one(proven(
             chain,
             &[who],
-            action(spend, public, outputs),
+            unproven_move(spend, public, outputs),
             outputs,
         ))
         .unwrap()
@@ -115,7 +115,7 @@ fn send(
 
 #[test]
 fn forged_actions_change_nothing() {
-    let mut chain = enabled(FeeRule::FREE);
+    let mut chain = shielded_chain(FeeRule::FREE);
     let note = opening(100, 0);
     assert_eq!(send(&mut chain, 1, &[], (100, 0), &[(1, note)]), 0);
 
@@ -158,12 +158,23 @@ fn forged_actions_change_nothing() {
         |unsigned| unsigned.body.payload[60] ^= 1,
     ];
     for change in changes {
-        let mut unsigned = proven(&chain, &[1], action(&[(0, note)], (0, 0), &pay), &pay).unsigned;
+        let mut unsigned = proven(
+            &chain,
+            &[1],
+            unproven_move(&[(0, note)], (0, 0), &pay),
+            &pay,
+        )
+        .unsigned;
         change(&mut unsigned);
         assert_eq!(chain.one(signed(unsigned, &[1])), Ok((BAD_PROOF, 0)));
     }
 
-    let good = proven(&chain, &[1], action(&[(0, note)], (0, 0), &pay), &pay);
+    let good = proven(
+        &chain,
+        &[1],
+        unproven_move(&[(0, note)], (0, 0), &pay),
+        &pay,
+    );
     assert_eq!(
         [chain.one(good.clone()), chain.one(good)],
         [Ok((0, 0)), Err(Skipped::Used)]
@@ -185,7 +196,7 @@ fn forged_actions_change_nothing() {
 
 #[test]
 fn forged_proof_cannot_overdraw_the_pool() {
-    let mut chain = enabled(FeeRule::FREE);
+    let mut chain = shielded_chain(FeeRule::FREE);
     let forged = opening(500, 1);
     assert_eq!(
         send(&mut chain, 1, &[], (100, 0), &[(1, opening(100, 0))]),
@@ -193,7 +204,7 @@ fn forged_proof_cannot_overdraw_the_pool() {
     );
     assert_eq!(
         chain.one(
-            chain.next(
+            chain.sign_next(
                 account(3),
                 0,
                 &[3],
@@ -217,8 +228,8 @@ fn forged_proof_cannot_overdraw_the_pool() {
 }
 
 #[test]
-fn an_auditor_must_sign() {
-    let mut chain = enabled(FeeRule::FREE);
+fn auditor_must_sign() {
+    let mut chain = shielded_chain(FeeRule::FREE);
     let outputs = [(1, opening(5, 0))];
     assert_eq!(
         chain.send(
@@ -234,7 +245,7 @@ fn an_auditor_must_sign() {
 
     let mut audited = Move {
         auditor: Some(account(3)),
-        ..action(&[], (5, 0), &outputs)
+        ..unproven_move(&[], (5, 0), &outputs)
     };
     audited.outputs[0].for_auditor = vec![0; SEALED_BYTES];
     assert_eq!(send(&mut chain, 1, &[], (5, 0), &outputs), 2103);
@@ -264,30 +275,31 @@ fn an_auditor_must_sign() {
 }
 
 #[test]
-fn a_block_admits_a_bounded_number_of_proofs_and_each_pays_its_weight() {
-    let mut chain = enabled(FeeRule {
+fn proofs_are_limited_per_block_and_pay_by_weight() {
+    let mut chain = shielded_chain(FeeRule {
         asset: POINTS,
         base: 1,
         per_byte: 0,
         per_leaf: 0,
     });
     let outputs = [(1, opening(5, 0))];
-    let good = proven(&chain, &[1], action(&[], (5, 0), &outputs), &outputs);
+    let good = proven(&chain, &[1], unproven_move(&[], (5, 0), &outputs), &outputs);
     assert_eq!(chain.one(good), Ok((0, 17)));
 
-    let mut chain = enabled(FeeRule::FREE);
-    let junk = Act::Move(action(&[], (5, 0), &[outputs[0]; 4])).body();
+    let mut chain = shielded_chain(FeeRule::FREE);
+    let junk = Act::Move(unproven_move(&[], (5, 0), &[outputs[0]; 4])).body();
     let fitting = u64::from(BLOCK_PROOF_WEIGHT / 64);
 
     // Skipped transactions use up the budget for verifying proofs in advance, but do not keep other
     // transactions out of the block.
-    let skipped = (0..fitting).map(|ahead| chain.next(account(3), ahead + 1, &[3], junk.clone()));
-    let good = proven(&chain, &[1], action(&[], (5, 0), &outputs), &outputs);
-    let paying = (0..fitting).map(|ahead| chain.next(account(2), ahead, &[2], junk.clone()));
+    let skipped =
+        (0..fitting).map(|ahead| chain.sign_next(account(3), ahead + 1, &[3], junk.clone()));
+    let good = proven(&chain, &[1], unproven_move(&[], (5, 0), &outputs), &outputs);
+    let paying = (0..fitting).map(|ahead| chain.sign_next(account(2), ahead, &[2], junk.clone()));
     let transactions: Vec<_> = skipped
         .chain([good])
         .chain(paying)
-        .chain([chain.next(account(0), 0, &[0], transfer(1, 1))])
+        .chain([chain.sign_next(account(0), 0, &[0], transfer(1, 1))])
         .collect();
     let block = Block {
         sequence: Sequence(99),
@@ -298,14 +310,14 @@ fn a_block_admits_a_bounded_number_of_proofs_and_each_pays_its_weight() {
         transactions,
     };
 
-    let singly = |all: &[&Unsigned]| {
+    let verify_one_by_one = |all: &[&Unsigned]| {
         assert_eq!(all.len() as u64, fitting);
         all.iter()
             .flat_map(|one| wmall_ledger::Runtime::verify_proofs(&Modules, &[one]))
             .collect()
     };
     assert_eq!(
-        execute_with(&Modules, &chain.state, &block, &singly),
+        execute_with(&Modules, &chain.state, &block, &verify_one_by_one),
         execute(&Modules, &chain.state, &block)
     );
 
@@ -336,7 +348,7 @@ proptest! {
 
     #[test]
     fn random_histories_conserve_value(steps in prop::collection::vec((0..4u8, 0..4u8, any::<u8>(), 0..300u64, 0..8u8), 15..25)) {
-        let mut chain = enabled(FeeRule::FREE);
+        let mut chain = shielded_chain(FeeRule::FREE);
 let mut public = [1000u64; 4];
         // Every note that was ever made, by id: its owner, its opening, and whether it is unspent.
         let mut notes: Vec<(u8, Opening, bool)> = Vec::new();

@@ -47,7 +47,7 @@ fn any_sequence_of_actions_keeps_the_invariants() {
             };
 
             chain.now += [0, 0, 0, MINUTE, HOUR, 3 * DAY][below(6)];
-            let sent = chain.by(who, body.clone());
+            let sent = chain.signed_by(who, body.clone());
             let done = chain.run_unchecked(&Modules, vec![sent]);
             succeeded += usize::from(
                 matches!(&done.outcomes[0], Outcome::Done(receipt) if receipt.code == 0),

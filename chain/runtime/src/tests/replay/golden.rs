@@ -14,14 +14,14 @@ use crate::duties::Act as Duty;
 use crate::tests::*;
 
 #[derive(Encode, Decode)]
-struct Golden {
+struct GoldenChain {
     genesis: Genesis,
     blocks: Vec<Vec<Transaction>>,
 }
 
 /// Executes a block, and starts the next epoch if one is due. Also returns the checkpoint digest if
 /// the block ends a checkpoint interval.
-fn step(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<String>) {
+fn run_block(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<String>) {
     let done = chain.run(transactions);
     let place = (state_root(&chain.state), chain.state.len() as u64);
     let checkpoint = Checkpoint::behind(&done.header, &chain.state, place).unwrap();
@@ -48,7 +48,7 @@ fn step(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<
 
 /// Replays a chain, and compares its checkpoint digests with the recorded ones.
 fn replay(bytes: &[u8], expected: &str) -> Chain {
-    let Golden { genesis, blocks } = decode(bytes).unwrap();
+    let GoldenChain { genesis, blocks } = decode(bytes).unwrap();
     let mut chain = Chain::of(&genesis);
     let mut found = Vec::new();
 
@@ -57,7 +57,7 @@ fn replay(bytes: &[u8], expected: &str) -> Chain {
             let checked = Transaction::check(&encode(transaction), &chain.id, &Zip215);
             assert_eq!(checked.as_ref(), Ok(transaction));
         }
-        found.extend(step(&mut chain, transactions).1);
+        found.extend(run_block(&mut chain, transactions).1);
     }
 
     assert_eq!(found, expected.lines().collect::<Vec<_>>());
@@ -153,7 +153,7 @@ fn manual_make_the_golden_chain() {
                 }
                 .body(),
                 4 => SetKeys {
-                    keys: rising(who..who + 2),
+                    keys: sorted_keys(who..who + 2),
                     threshold: 1,
                 }
                 .body(),
@@ -217,7 +217,7 @@ fn manual_make_the_golden_chain() {
         }
 
         blocks.push(transactions.clone());
-        let (done, checkpoint) = step(&mut chain, transactions.clone());
+        let (done, checkpoint) = run_block(&mut chain, transactions.clone());
         checkpoints.extend(checkpoint);
         for (transaction, outcome) in transactions.iter().zip(done.outcomes) {
             let used = matches!(outcome, Outcome::Done(_));
@@ -227,7 +227,7 @@ fn manual_make_the_golden_chain() {
 
     save(
         ["chain.bin", "checkpoints.txt"],
-        &Golden { genesis, blocks },
+        &GoldenChain { genesis, blocks },
         &checkpoints,
     );
 }
@@ -236,13 +236,13 @@ fn manual_make_the_golden_chain() {
     clippy::disallowed_methods,
     reason = "the files are for the repository, and no part of the ledger"
 )]
-fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
-    assert!(!folder.join(name).exists(), "{name} is frozen");
+fn save([name, digests]: [&str; 2], golden: &GoldenChain, checkpoints: &[String]) {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
+    assert!(!directory.join(name).exists(), "{name} is frozen");
 
-    std::fs::create_dir_all(&folder).unwrap();
-    std::fs::write(folder.join(name), encode(golden)).unwrap();
-    std::fs::write(folder.join(digests), checkpoints.join("\n") + "\n").unwrap();
+    std::fs::create_dir_all(&directory).unwrap();
+    std::fs::write(directory.join(name), encode(golden)).unwrap();
+    std::fs::write(directory.join(digests), checkpoints.join("\n") + "\n").unwrap();
 }
 
 /// Generates the second chain, which covers scheduled transfers, all nonce lanes, address changes and
@@ -271,20 +271,20 @@ fn manual_make_the_golden_chain_of_acts() {
             at_ms,
         }
         .body();
-        let units = Unsigned {
+        let unsigned = Unsigned {
             lane,
             max_fee: 40,
             ..chain.act(1, (sequence - 1) / 16, later)
         };
-        let mut transactions = vec![signed(units, &[1])];
+        let mut transactions = vec![signed(unsigned, &[1])];
 
-        let mut tell = |who: u8, duty: Duty| {
+        let mut add_duty = |who: u8, duty: Duty| {
             let nonce = duties.entry(who).or_default();
             transactions.push(signed(chain.act(who, *nonce, duty.body()), &[who]));
             *nonce += 1;
         };
         if sequence.is_multiple_of(5) {
-            tell(20, Duty::Address(format!("moved-{sequence}:7500")));
+            add_duty(20, Duty::Address(format!("moved-{sequence}:7500")));
         }
 
         if sequence.is_multiple_of(13) {
@@ -306,11 +306,11 @@ fn manual_make_the_golden_chain_of_acts() {
                 first: vote(1),
                 second: vote(2),
             };
-            tell(21, Duty::Evidence(evidence.encode()));
+            add_duty(21, Duty::Evidence(evidence.encode()));
         }
 
         blocks.push(transactions.clone());
-        let (done, checkpoint) = step(&mut chain, transactions);
+        let (done, checkpoint) = run_block(&mut chain, transactions);
         assert!(
             done.outcomes
                 .iter()
@@ -322,7 +322,7 @@ fn manual_make_the_golden_chain_of_acts() {
     assert!(chain.balance(&account(2)) > 1000, "units have come");
     save(
         ["acts.bin", "acts.txt"],
-        &Golden { genesis, blocks },
+        &GoldenChain { genesis, blocks },
         &checkpoints,
     );
 }
@@ -360,7 +360,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
                     chain.now + sequence,
                 ),
             };
-            chain.next(account(who), 0, &[who], body)
+            chain.sign_next(account(who), 0, &[who], body)
         };
         let mut transactions: Vec<_> = (0..2).map(act).collect();
 
@@ -380,7 +380,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
                 crate::payments::Act::Capture { hold, units: 4 },
                 crate::payments::Act::Void { hold },
             ];
-            transactions.push(chain.next(
+            transactions.push(chain.sign_next(
                 account(2),
                 0,
                 &[2],
@@ -393,7 +393,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
             cap: Some(50),
             freezable: true,
         };
-        let of_issuer = match sequence {
+        let issuer_action = match sequence {
             40 | 60 => Some(
                 Issuer::Create {
                     name: "tea".into(),
@@ -448,7 +448,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
             ),
             _ => None,
         };
-        transactions.extend(of_issuer.map(|body| chain.next(account(5), 0, &[5], body)));
+        transactions.extend(issuer_action.map(|body| chain.sign_next(account(5), 0, &[5], body)));
 
         let decision = match sequence {
             4 => Some(chain.upgrade(2, &[20, 21, 22])),
@@ -467,7 +467,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
                 units: 20,
             }),
             58 => Some(Decision::Membership {
-                keys: rising(20..24),
+                keys: sorted_keys(20..24),
                 joining: vec![],
             }),
             _ => None,
@@ -475,12 +475,12 @@ fn manual_make_the_golden_chain_of_protocol_2() {
         transactions.extend(decision.map(|act| chain.decision(&act)));
 
         blocks.push(transactions.clone());
-        checkpoints.extend(step(&mut chain, transactions).1);
+        checkpoints.extend(run_block(&mut chain, transactions).1);
     }
 
     save(
         ["protocol-2.bin", "protocol-2.txt"],
-        &Golden { genesis, blocks },
+        &GoldenChain { genesis, blocks },
         &checkpoints,
     );
 }

@@ -47,7 +47,7 @@ const SUCCESS_WEIGHT: usize = 16;
 
 /// A behaviour that a block exercises. `variant` is the index in the module's `Act` or `Due`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Case {
+enum CoverageCase {
     Action {
         module: &'static str,
         variant: u32,
@@ -64,7 +64,7 @@ enum Case {
     Field(String),
 }
 
-impl Case {
+impl CoverageCase {
     fn weight(&self) -> usize {
         match self {
             Self::Action { code: 0, .. } | Self::Scheduled { code: 0, .. } => SUCCESS_WEIGHT,
@@ -73,20 +73,20 @@ impl Case {
     }
 }
 
-fn file_of(protocol: u16) -> PathBuf {
+fn recording_path(protocol: u16) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("golden/recorded-{protocol}.bin"))
 }
 
 /// The contents of a recorded file. Most chains start with the same blocks, so each block is stored
 /// only once.
 #[derive(Default, Encode, Decode)]
-struct Packed {
+struct PackedRecordings {
     blocks: Vec<RecordedBlock>,
     /// Each chain without its blocks, and the indexes of those blocks.
     chains: Vec<(Recording, Vec<u16>)>,
 }
 
-impl Packed {
+impl PackedRecordings {
     fn add(&mut self, mut recording: Recording) {
         let index_of = |block: RecordedBlock| {
             let index = self
@@ -122,7 +122,7 @@ fn variant_of(payload: &[u8], variants: u32) -> u32 {
         .map_or(0, |index| u32::from_le_bytes(*index))
 }
 
-fn add_fields(path: &str, value: &Value, cases: &mut BTreeSet<Case>) {
+fn add_fields(path: &str, value: &Value, cases: &mut BTreeSet<CoverageCase>) {
     match value {
         Value::Object(fields) => {
             fields
@@ -130,29 +130,31 @@ fn add_fields(path: &str, value: &Value, cases: &mut BTreeSet<Case>) {
                 .for_each(|(name, value)| add_fields(&format!("{path}.{name}"), value, cases));
         }
         Value::Array(items) => items.iter().for_each(|item| add_fields(path, item, cases)),
-        Value::Null | Value::Bool(_) => cases.extend([Case::Field(format!("{path}={value}"))]),
+        Value::Null | Value::Bool(_) => {
+            cases.extend([CoverageCase::Field(format!("{path}={value}"))])
+        }
         // A variant without data is a string.
         Value::String(word)
             if word.len() > 2 && word.chars().all(|c| c.is_ascii_lowercase() || c == '_') =>
         {
-            cases.insert(Case::Field(format!("{path}={word}")));
+            cases.insert(CoverageCase::Field(format!("{path}={word}")));
         }
-        _ => cases.extend([Case::Field(path.into())]),
+        _ => cases.extend([CoverageCase::Field(path.into())]),
     }
 }
 
 /// Wraps [`Modules`] to record the scheduled actions that run, because their receipts do not name
 /// their variants.
 #[derive(Default)]
-struct Observed(RefCell<BTreeSet<Case>>);
+struct ObservedRuntime(RefCell<BTreeSet<CoverageCase>>);
 
 // A method that is not forwarded would replay with the trait's default.
 #[deny(clippy::missing_trait_methods)]
-impl Runtime for Observed {
+impl Runtime for ObservedRuntime {
     fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
         let result = Modules.run_due(act, context);
-        if let Ok(module) = crate::framework::registry::find(act.module) {
-            self.0.borrow_mut().insert(Case::Scheduled {
+        if let Ok(module) = crate::framework::registry::find_module(act.module) {
+            self.0.borrow_mut().insert(CoverageCase::Scheduled {
                 module: module.name,
                 variant: variant_of(&act.payload, (module.due_variants)()),
                 code: result.err().unwrap_or(0),
@@ -215,12 +217,12 @@ impl Runtime for Observed {
 }
 
 /// Adds the cases of a receipt. A scheduled action has no `body`.
-fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<Case>) {
+fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<CoverageCase>) {
     if let Some(body) = body
-        && let Ok(module) = crate::framework::registry::find(body.module)
+        && let Ok(module) = crate::framework::registry::find_module(body.module)
     {
         let variant = variant_of(&body.payload, (module.act_variants)());
-        cases.insert(Case::Action {
+        cases.insert(CoverageCase::Action {
             module: module.name,
             variant,
             code: receipt.code,
@@ -235,7 +237,7 @@ fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<Case>)
         .ledger_events()
         .any(|event| matches!(event, LedgerEvent::Scheduled { module: 0, .. }))
     {
-        cases.insert(Case::HoldExpired);
+        cases.insert(CoverageCase::HoldExpired);
     }
 
     let events = receipt.events.iter().filter_map(crate::decode_event);
@@ -246,7 +248,7 @@ fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<Case>)
 
 /// Returns the new cases of each block, and stops before the first block whose hash differs from the recorded hash.
 /// Only blocks that run under `protocol` have cases.
-fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<Case>> {
+fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<CoverageCase>> {
     let mut chain = Chain::launched(
         &recording.genesis,
         &serde_json::from_str(&recording.sections).unwrap(),
@@ -259,7 +261,7 @@ fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<Case>> {
 
     let mut seen = BTreeSet::new();
     let blocks = recording.blocks.iter().map_while(|block| {
-        let runtime = Observed::default();
+        let runtime = ObservedRuntime::default();
         chain.epoch = block.epoch;
         chain.now = block.time.0 - chain.sequence - 1;
         let done = chain.run_unchecked(&runtime, block.transactions.clone());
@@ -288,8 +290,9 @@ fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<Case>> {
 }
 
 /// Replays the chains of one protocol, and returns their cases.
-fn replay_protocol(protocol: u16) -> BTreeSet<Case> {
-    let packed: Packed = decode(&std::fs::read(file_of(protocol)).unwrap()).unwrap();
+fn replay_protocol(protocol: u16) -> BTreeSet<CoverageCase> {
+    let packed: PackedRecordings =
+        decode(&std::fs::read(recording_path(protocol)).unwrap()).unwrap();
     let mut cases = BTreeSet::new();
     for (index, recording) in packed.recordings().enumerate() {
         let blocks = replay(&recording, protocol);
@@ -315,7 +318,7 @@ fn replay_protocol(protocol: u16) -> BTreeSet<Case> {
 fn recordings_of_released_protocols_are_unchanged() {
     for (protocol, hash) in RELEASED {
         assert_eq!(
-            blake3::hash(&std::fs::read(file_of(protocol)).unwrap()).to_string(),
+            blake3::hash(&std::fs::read(recording_path(protocol)).unwrap()).to_string(),
             hash
         );
     }
@@ -323,34 +326,38 @@ fn recordings_of_released_protocols_are_unchanged() {
 
 #[test]
 fn chains_of_protocol_2_replay_to_the_same_hashes() {
-    assert!(replay_protocol(2).contains(&Case::HoldExpired));
+    assert!(replay_protocol(2).contains(&CoverageCase::HoldExpired));
 }
 
 #[test]
-fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
-    let recorded = (3..=NEWEST_PROTOCOL).filter(|protocol| file_of(*protocol).exists());
+fn recorded_chains_replay_and_cover_every_action() {
+    let recorded = (3..=NEWEST_PROTOCOL).filter(|protocol| recording_path(*protocol).exists());
     let cases = BTreeSet::from_iter(recorded.flat_map(replay_protocol));
 
-    let mut missing = vec![Case::HoldExpired];
+    let mut missing = vec![CoverageCase::HoldExpired];
     for found in Modules::ALL {
         let module = found.name;
-        missing.extend((0..(found.act_variants)()).map(|variant| Case::Action {
-            module,
-            variant,
-            code: 0,
-        }));
-        missing.extend((0..(found.due_variants)()).map(|variant| Case::Scheduled {
-            module,
-            variant,
-            code: 0,
-        }));
+        missing.extend(
+            (0..(found.act_variants)()).map(|variant| CoverageCase::Action {
+                module,
+                variant,
+                code: 0,
+            }),
+        );
+        missing.extend(
+            (0..(found.due_variants)()).map(|variant| CoverageCase::Scheduled {
+                module,
+                variant,
+                code: 0,
+            }),
+        );
     }
 
     missing.retain(|case| !cases.contains(case));
     // `NEEDS_PROPOSAL` also counts as covered: the action succeeded, but is only valid in a
     // proposal.
     let code = crate::wmall::NEEDS_PROPOSAL;
-    missing.retain(|case| !matches!(*case, Case::Action { module, variant, .. } if cases.contains(&Case::Action { module, variant, code })));
+    missing.retain(|case| !matches!(*case, CoverageCase::Action { module, variant, .. } if cases.contains(&CoverageCase::Action { module, variant, code })));
 
     assert!(
         missing.is_empty(),
@@ -390,19 +397,19 @@ fn manual_select_recordings() {
     let mut lengths = BTreeMap::new();
     let mut file = Vec::new();
     loop {
-        let starts = (0..recordings.len()).flat_map(|chain| {
+        let prefixes = (0..recordings.len()).flat_map(|chain| {
             (1..).zip(uncovered[chain].iter().zip(&sizes[chain])).scan(
                 (0, 1),
                 move |sum, (length, (cases, size))| {
                     *sum = (
-                        sum.0 + cases.iter().map(Case::weight).sum::<usize>(),
+                        sum.0 + cases.iter().map(CoverageCase::weight).sum::<usize>(),
                         sum.1 + size,
                     );
                     Some(((sum.0 << 32) / sum.1, chain, length))
                 },
             )
         });
-        let (gain, best, length) = starts.max().unwrap();
+        let (gain, best, length) = prefixes.max().unwrap();
         if gain < (1 << 32) / MAX_BYTES_PER_CASE {
             break;
         }
@@ -434,13 +441,13 @@ fn manual_select_recordings() {
         }
     }
 
-    std::fs::write(file_of(protocol), file).unwrap();
+    std::fs::write(recording_path(protocol), file).unwrap();
 }
 
 /// Encodes a file with prefixes of some recordings. `lengths` maps a recording's index to its
 /// number of blocks.
 fn pack(recordings: &[Recording], lengths: &BTreeMap<usize, usize>) -> Vec<u8> {
-    let mut selected = Packed::default();
+    let mut selected = PackedRecordings::default();
     for (chain, length) in lengths {
         let mut recording = recordings[*chain].clone();
         recording.blocks.truncate(*length);
@@ -453,7 +460,8 @@ fn pack(recordings: &[Recording], lengths: &BTreeMap<usize, usize>) -> Vec<u8> {
 pub(crate) fn samples() -> Vec<Vec<Transaction>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for protocol in 3..=NEWEST_PROTOCOL {
-        let packed: Packed = decode(&std::fs::read(file_of(protocol)).unwrap()).unwrap();
+        let packed: PackedRecordings =
+            decode(&std::fs::read(recording_path(protocol)).unwrap()).unwrap();
         for sent in packed
             .blocks
             .into_iter()
@@ -461,7 +469,7 @@ pub(crate) fn samples() -> Vec<Vec<Transaction>> {
         {
             let body = &sent.unsigned.body;
             if crate::check(body, NEWEST_PROTOCOL).is_ok() {
-                let variants = (crate::framework::registry::find(body.module)
+                let variants = (crate::framework::registry::find_module(body.module)
                     .unwrap()
                     .act_variants)();
                 all.entry((body.module, variant_of(&body.payload, variants)))

@@ -16,13 +16,13 @@ pub(crate) struct SignArgs {
 
 /// An account, given by its address, its id or the path of its key file.
 #[derive(Debug, Clone)]
-pub(crate) enum AccountOf {
+pub(crate) enum AccountArg {
     /// The account's id, parsed from an address or from hexadecimal digits.
     Name(Hex),
     Key(PathBuf),
 }
 
-pub(crate) fn load(file: &Path) -> Outcome<KeyFile> {
+pub(crate) fn load_key_file(file: &Path) -> Outcome<KeyFile> {
     KeyFile::load(file).map_err(|e| {
         let failure = Failure::local("cannot load the key file", &e);
         if file.exists() {
@@ -34,20 +34,20 @@ pub(crate) fn load(file: &Path) -> Outcome<KeyFile> {
 }
 
 /// Returns the account's id, loading its key file if necessary.
-pub(crate) fn id_of(account: AccountOf) -> Outcome<AccountId> {
+pub(crate) fn account_id_of(account: AccountArg) -> Outcome<AccountId> {
     Ok(match account {
-        AccountOf::Name(id) => AccountId(id.0),
-        AccountOf::Key(file) => load(&file)?.account(),
+        AccountArg::Name(id) => AccountId(id.0),
+        AccountArg::Key(file) => load_key_file(&file)?.account(),
     })
 }
 
 /// Parses an address or an account id. Other text is taken as the path of a key file, if it does
 /// not resemble an address or if that path exists.
-pub(crate) fn parse_account(text: &str) -> Result<AccountOf, String> {
+pub(crate) fn parse_account(text: &str) -> Result<AccountArg, String> {
     match text.parse::<AccountId>() {
-        Ok(id) => Ok(AccountOf::Name(id.into())),
+        Ok(id) => Ok(AccountArg::Name(id.into())),
         Err(why) if matches!(why, BadAddress::Malformed(_)) || Path::new(text).exists() => {
-            Ok(AccountOf::Key(text.into()))
+            Ok(AccountArg::Key(text.into()))
         }
         Err(why) => Err(why.to_string()),
     }
@@ -139,6 +139,6 @@ pub(crate) fn parse_key(text: &str) -> Result<Hex, String> {
 }
 
 /// Loads a key as a signer of `account`, or of its own account.
-pub(crate) fn load_for(file: &Path, account: Option<AccountId>) -> Outcome<KeyFile> {
-    load(file).map(|key| key.for_account(account.unwrap_or(key.account())))
+pub(crate) fn load_key_for(file: &Path, account: Option<AccountId>) -> Outcome<KeyFile> {
+    load_key_file(file).map(|key| key.for_account(account.unwrap_or(key.account())))
 }

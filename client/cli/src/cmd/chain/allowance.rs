@@ -23,7 +23,7 @@ pub(crate) enum AllowanceCommand {
     Show {
         /// Address of the account, or its key file.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
     },
 }
 
@@ -58,7 +58,7 @@ pub(super) async fn run(
             .await
         }
         AllowanceCommand::Show { account } => {
-            let left = chain.allowance(&id_of(account)?).await?;
+            let left = chain.allowance(&account_id_of(account)?).await?;
             context.format.print(&AllowanceLeft { left }, |_| {
                 left.map_or("this account needs no allowance".into(), |left| {
                     format!("{left} units are left")

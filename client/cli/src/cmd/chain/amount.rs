@@ -17,12 +17,12 @@ const CONCURRENT_LOOKUPS: usize = 4;
 
 /// An asset, given by its id or its symbol.
 #[derive(Debug, Clone)]
-pub(crate) enum AssetOf {
+pub(crate) enum AssetArg {
     Id(AssetId),
     Symbol(String),
 }
 
-impl std::str::FromStr for AssetOf {
+impl std::str::FromStr for AssetArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -40,7 +40,7 @@ pub(crate) fn parse_symbol(text: &str) -> Result<String, String> {
         .ok_or_else(|| wmall_ledger::Fault::BadSymbol.to_string())
 }
 
-impl AssetOf {
+impl AssetArg {
     pub(crate) async fn info(&self, chain: &ChainClient) -> Outcome<AssetInfo> {
         Ok(match self {
             Self::Id(id) => chain.asset(*id).await?,
@@ -80,7 +80,11 @@ fn parse_units(text: &str) -> Result<u64, String> {
 
 impl AmountArgs {
     /// Returns the asset's id, and the quantity in units.
-    pub(crate) async fn of(&self, chain: &ChainClient, asset: &AssetOf) -> Outcome<(AssetId, u64)> {
+    pub(crate) async fn resolve(
+        &self,
+        chain: &ChainClient,
+        asset: &AssetArg,
+    ) -> Outcome<(AssetId, u64)> {
         let Some(amount) = &self.amount else {
             return Ok((asset.id(chain).await?, self.units.unwrap_or(0)));
         };
@@ -95,12 +99,15 @@ pub(crate) fn parse_amount(text: &str, decimals: u8) -> Outcome<u64> {
 }
 
 /// The symbols and decimals of some assets.
-pub(crate) struct Labels(BTreeMap<AssetId, AssetInfo>);
+pub(crate) struct AssetLabels(BTreeMap<AssetId, AssetInfo>);
 
-impl Labels {
+impl AssetLabels {
     /// Looks up the assets. An asset whose lookup fails, for example because an older validator
     /// cannot prove it, is shown in units.
-    pub(crate) async fn of(chain: &ChainClient, assets: impl IntoIterator<Item = AssetId>) -> Self {
+    pub(crate) async fn fetch(
+        chain: &ChainClient,
+        assets: impl IntoIterator<Item = AssetId>,
+    ) -> Self {
         let assets = BTreeSet::from_iter(assets).into_iter().take(MAX_LABELS);
         let found: Vec<_> = stream::iter(assets)
             .map(|id| chain.asset(id))
@@ -142,7 +149,7 @@ impl Labels {
         );
         assets.extend(points.values());
 
-        let labels = Self::of(chain, assets).await;
+        let labels = Self::fetch(chain, assets).await;
         render(&mut |part| match part {
             Part::Amount { asset, units } => Some(labels.show(*asset, *units)),
             Part::Points { merchant, units } => Some(labels.show(*points.get(merchant)?, *units)),
@@ -181,9 +188,9 @@ impl Labels {
 }
 
 /// Converts a planner error to a failure, formatting its amounts with symbols and decimals.
-pub(crate) async fn with_amounts(chain: &ChainClient, mut error: PlanError) -> Failure {
+pub(crate) async fn failure_with_amounts(chain: &ChainClient, mut error: PlanError) -> Failure {
     if let PlanError::Rejected(rejection) = &mut error {
-        rejection.reason = Labels::render(chain, |style| rejection.render(style)).await;
+        rejection.reason = AssetLabels::render(chain, |style| rejection.render(style)).await;
     }
     error.into()
 }
@@ -193,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_amount_is_exact_or_rejected_with_the_reason() {
+    fn amount_is_exact_or_rejected_with_reason() {
         for (text, decimals, units) in [
             ("2.50", 2, 250),
             ("2.5", 2, 250),

@@ -9,7 +9,7 @@ use wmall_ledger::AssetTerms;
 use wmall_ledger::json::MaybeDecimal;
 
 use super::account::{Recipient, address};
-use super::amount::{AmountArgs, AssetOf, parse_amount, parse_symbol, show_amount};
+use super::amount::{AmountArgs, AssetArg, parse_amount, parse_symbol, show_amount};
 use super::payment::{NoteArgs, pay};
 use super::transaction::{ExecuteArgs, execute};
 use crate::cmd::prelude::*;
@@ -41,7 +41,7 @@ pub(crate) enum AssetCommand {
     #[command(after_help = "wmall asset issue --key shop.key TEA $ACCOUNT --amount 25")]
     Issue {
         /// Symbol or id of the asset.
-        asset: AssetOf,
+        asset: AssetArg,
         /// Address or id of the receiving account.
         to: Recipient,
         #[command(flatten)]
@@ -55,7 +55,7 @@ pub(crate) enum AssetCommand {
     #[command(after_help = "wmall asset burn --key shop.key TEA --amount 2.50")]
     Burn {
         /// Symbol or id of the asset.
-        asset: AssetOf,
+        asset: AssetArg,
         #[command(flatten)]
         amount: AmountArgs,
         #[command(flatten)]
@@ -66,7 +66,7 @@ pub(crate) enum AssetCommand {
     #[command(after_help = "wmall asset set --key shop.key TEA --issuer $ACCOUNT")]
     Set {
         /// Symbol or id of the asset.
-        asset: AssetOf,
+        asset: AssetArg,
         /// Make this account the issuer.
         #[arg(long, value_name = "ACCOUNT", group = "change")]
         issuer: Option<Recipient>,
@@ -89,14 +89,14 @@ pub(crate) enum AssetCommand {
     #[command(after_help = "wmall asset show TEA")]
     Show {
         /// Symbol or id of the asset.
-        asset: AssetOf,
+        asset: AssetArg,
     },
 }
 
 /// An asset. Quantities are in its smallest unit.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Asset")]
-pub(crate) struct Shown {
+pub(crate) struct AssetSummary {
     id: u32,
     symbol: Option<String>,
     name: String,
@@ -121,7 +121,7 @@ const COLUMNS: &[&str] = &[
     "issuer",
 ];
 
-impl Shown {
+impl AssetSummary {
     fn row(&self) -> Vec<String> {
         vec![
             self.id.to_string(),
@@ -178,7 +178,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
             note,
             execute,
         } => {
-            let (asset, units) = amount.of(chain, &asset).await?;
+            let (asset, units) = amount.resolve(chain, &asset).await?;
             let to = to.checked(chain).await?;
 
             let act = payments::Act::Issue {
@@ -195,7 +195,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
             amount,
             execute: args,
         } => {
-            let (asset, units) = amount.of(chain, &asset).await?;
+            let (asset, units) = amount.resolve(chain, &asset).await?;
             execute(
                 context,
                 chain,
@@ -237,11 +237,15 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
                     .await?)
             };
             Listing::new(context.format, COLUMNS)
-                .by_id(fetch, |asset: &Shown| asset.id.into(), Shown::row)
+                .print_all_by_id(
+                    fetch,
+                    |asset: &AssetSummary| asset.id.into(),
+                    AssetSummary::row,
+                )
                 .await
         }
         AssetCommand::Show { asset } => {
-            let shown: Shown =
+            let shown: AssetSummary =
                 serde_json::from_value(json!(asset.info(chain).await?)).map_err(malformed)?;
             context.format.print(&shown, |shown| {
                 COLUMNS

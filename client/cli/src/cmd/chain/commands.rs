@@ -6,8 +6,8 @@ use wmall_chain_runtime::records::{MAX_DATA, Record};
 use wmall_client::IngestedFile;
 use wmall_ledger::{Transaction, decode, show_key};
 
-use super::account::{AccountOf, SignArgs, id_of, load, parse_account};
-use super::amount::{AssetOf, Labels};
+use super::account::{AccountArg, SignArgs, account_id_of, load_key_file, parse_account};
+use super::amount::{AssetArg, AssetLabels};
 use super::council::{self, CouncilCommand};
 use super::genesis::{GenesisCommand, genesis};
 use super::history::{self, HistoryArgs};
@@ -20,7 +20,7 @@ use super::transaction::{self, ExecuteArgs, SendArgs};
 use super::verify::{self, VerifyArgs};
 use super::{export, status};
 use crate::cmd::prelude::*;
-use crate::progress::Shown;
+use crate::progress::ProgressDisplay;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChainCommand {
@@ -83,7 +83,7 @@ pub(crate) enum ChainCommand {
     Reference {
         /// Address, id or key file of the account that sent the payment.
         #[arg(value_parser = parse_account)]
-        sender: AccountOf,
+        sender: AccountArg,
         /// The text that was given as --reference.
         reference: String,
     },
@@ -132,7 +132,7 @@ pub(crate) enum ChainCommand {
     Account {
         /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
     },
     /// List the final transactions of an account or a topic.
     #[command(after_help = "wmall chain history --topic invoices --follow")]
@@ -144,10 +144,10 @@ pub(crate) enum ChainCommand {
     Statement {
         /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
         /// Symbol or id of the asset whose balance changes are listed.
         #[arg(long, default_value = "0")]
-        asset: AssetOf,
+        asset: AssetArg,
     },
     /// Show whether a transaction is pending, ordered, final, dropped, expired or unknown.
     ///
@@ -219,7 +219,7 @@ pub(crate) enum ChainCommand {
     Positions {
         /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
     },
     /// Take the next step of one of your positions, such as cancelling an order or withdrawing a stake.
     #[command(after_help = "wmall chain close 3f9c0a51d27be8460c15a7d9e2b4f683 --key shop.key")]
@@ -268,7 +268,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
     match command {
         ChainCommand::Council(command) => council::run(context, &chain, command).await,
         ChainCommand::Ready { key, address, out } => {
-            council::ready(&chain, &load(&key)?, &address, &out).await
+            council::write_ready_statement(&chain, &load_key_file(&key)?, &address, &out).await
         }
         ChainCommand::Audit { from, to, trust } => {
             export::audit(context, &chain, from, to, trust).await
@@ -277,7 +277,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         ChainCommand::Recovery(command) => super::recovery::run(context, &chain, command).await,
         ChainCommand::Allowance(command) => super::allowance::run(context, &chain, command).await,
         ChainCommand::Positions { account } => {
-            super::positions::list(context, &chain, id_of(account)?).await
+            super::positions::list(context, &chain, account_id_of(account)?).await
         }
         ChainCommand::Close { id, execute } => {
             super::positions::close(context, &chain, &id, &execute).await
@@ -290,7 +290,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         ChainCommand::Transfer(args) => payment::transfer(context, &chain, args).await,
         ChainCommand::Hold(command) => hold::run(context, &chain, command).await,
         ChainCommand::Reference { sender, reference } => {
-            payment::look_up(context, &chain, id_of(sender)?, &reference).await
+            payment::show_reference(context, &chain, account_id_of(sender)?, &reference).await
         }
         ChainCommand::Record {
             topic,
@@ -310,7 +310,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
             .await
         }
         ChainCommand::Ingest { sign, check, files } => {
-            ingest(context, &chain, &load(&sign.key)?, check, &files).await
+            ingest(context, &chain, &load_key_file(&sign.key)?, check, &files).await
         }
         ChainCommand::Draft(command) => super::draft::run(context, &chain, command).await,
         ChainCommand::Submit {
@@ -329,10 +329,16 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
 
             transaction::submit(context, &chain, &transaction, &args).await
         }
-        ChainCommand::Account { account } => account_of(context, &chain, account).await,
+        ChainCommand::Account { account } => show_account(context, &chain, account).await,
         ChainCommand::History(args) => history::history(context, &chain, args).await,
         ChainCommand::Statement { account, asset } => {
-            history::statement(context, &chain, id_of(account)?, asset.id(&chain).await?).await
+            history::statement(
+                context,
+                &chain,
+                account_id_of(account)?,
+                asset.id(&chain).await?,
+            )
+            .await
         }
         ChainCommand::Tx { id, out } => {
             transaction::show(context, &chain, id, out.as_deref()).await
@@ -395,8 +401,8 @@ async fn ingest(
     let mut all = Vec::new();
     for file in files {
         let length = std::fs::metadata(file).map_or(0, |file| file.len());
-        let shown = Shown::new("final", length, true, context.quiet);
-        let ingested = chain.ingest(key, file, &shown.callback()).await?;
+        let progress = ProgressDisplay::new("final", length, true, context.quiet);
+        let ingested = chain.ingest(key, file, &progress.callback()).await?;
         if check {
             chain.check_ingested(file).await?;
         }
@@ -462,10 +468,10 @@ struct Balance {
     decimals: Option<u8>,
 }
 
-async fn account_of(context: &Context, chain: &ChainClient, account: AccountOf) -> Outcome {
-    let id = id_of(account)?;
+async fn show_account(context: &Context, chain: &ChainClient, account: AccountArg) -> Outcome {
+    let id = account_id_of(account)?;
     let (holdings, height) = chain.holdings(&id).await?;
-    let labels = Labels::of(chain, holdings.iter().map(|holding| holding.asset)).await;
+    let labels = AssetLabels::fetch(chain, holdings.iter().map(|holding| holding.asset)).await;
 
     let balance = |&wmall_ledger::Holding {
                        asset,

@@ -5,8 +5,8 @@ use wmall_chain_runtime::{decode_act, shielded, wmall};
 use wmall_client::SigningAs;
 use wmall_ledger::{Transaction, Unsigned, decode, encode, show_key};
 
-use super::account::{SignArgs, load};
-use super::amount::Labels;
+use super::account::{SignArgs, load_key_file};
+use super::amount::AssetLabels;
 use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
@@ -48,7 +48,7 @@ pub(crate) struct Draft {
 }
 
 /// Parses the address of a shared account, or the word `foundation`.
-pub(super) fn parse_shared(text: &str) -> Result<AccountId, String> {
+pub(super) fn parse_shared_account(text: &str) -> Result<AccountId, String> {
     if text == "foundation" {
         Ok(wmall::foundation())
     } else {
@@ -101,7 +101,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
         id: unsigned.id().into(),
         sender: unsigned.sender,
         fee_payer: unsigned.fee_payer.unwrap_or(unsigned.sender),
-        summary: Labels::describe(chain, &unsigned.body).await,
+        summary: AssetLabels::describe(chain, &unsigned.body).await,
         module,
         action,
         max_fee: unsigned.max_fee,
@@ -119,7 +119,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
         .await
         .map(|parameters| AssetId(parameters.fees.asset));
     let fee = match fee_asset {
-        Ok(asset) => Labels::of(chain, [asset])
+        Ok(asset) => AssetLabels::fetch(chain, [asset])
             .await
             .show(asset, shown.max_fee)
             .to_string(),
@@ -191,7 +191,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: DraftCo
                 context,
                 chain,
                 read_draft(chain, &file)?,
-                &load(&args.key)?,
+                &load_key_file(&args.key)?,
                 &file,
             )
             .await

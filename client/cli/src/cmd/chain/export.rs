@@ -12,12 +12,12 @@ use wmall_rbft::{ChainId, Digest, Epoch, Zip215};
 
 use crate::cmd::files::create_directory;
 use crate::cmd::prelude::*;
-use crate::progress::Shown;
+use crate::progress::ProgressDisplay;
 
-const EPOCHS: &str = "epochs.bin";
+const EPOCHS_FILE: &str = "epochs.bin";
 
 /// Root of trust for a verification: the genesis, or a checkpoint saved by an earlier verification.
-pub(crate) struct Trust {
+pub(crate) struct TrustRoot {
     pub(crate) genesis: Option<PathBuf>,
     pub(crate) checkpoint: Option<PathBuf>,
 }
@@ -32,7 +32,7 @@ pub(crate) struct VerifiedBlock {
     code: Option<u16>,
 }
 
-fn name(height: u64) -> String {
+fn block_file_name(height: u64) -> String {
     format!("block-{height}.bin")
 }
 
@@ -42,19 +42,19 @@ fn write(path: &Path, bytes: &[u8]) -> Outcome {
         .map_err(|e| Failure::local(format!("cannot write {}", path.display()), &e))
 }
 
-fn bad(why: impl ToString) -> Failure {
+fn bad_proof(why: impl ToString) -> Failure {
     Failure::check("bad_proof", why.to_string())
 }
 
 pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Outcome {
     let (block, epochs) = chain.export(height).await?;
     create_directory(dir)?;
-    write(&dir.join(name(height)), &encode(&block))?;
-    write(&dir.join(EPOCHS), &encode(&epochs))?;
+    write(&dir.join(block_file_name(height)), &encode(&block))?;
+    write(&dir.join(EPOCHS_FILE), &encode(&epochs))?;
 
     line(&format!(
         "{}: verify it with `wmall chain verify --height {height} --from {}`",
-        dir.join(name(height)).display(),
+        dir.join(block_file_name(height)).display(),
         dir.display()
     ))
 }
@@ -65,13 +65,13 @@ pub(crate) fn load_genesis(
     context: &Context,
     directory: Option<&Path>,
 ) -> Outcome<wmall_ledger::Genesis> {
-    let none = || {
+    let no_chain = || {
         Failure::usage("the client configuration has no chain")
             .hint("pass the genesis directory with `--genesis`")
     };
     let directory = match directory {
         Some(directory) => directory.into(),
-        None => context.client_config()?.chain.ok_or_else(none)?.genesis,
+        None => context.client_config()?.chain.ok_or_else(no_chain)?.genesis,
     };
 
     GenesisFiles::new(&directory)
@@ -81,25 +81,25 @@ pub(crate) fn load_genesis(
 
 /// Builds a light client for epoch `until` by following the last checkpoint of each earlier epoch. Later
 /// checkpoints, which a newer export to the same directory may have added, are ignored.
-fn client(
+fn light_client(
     context: &Context,
-    trust: &Trust,
+    trust: &TrustRoot,
     epochs: &[CertifiedCheckpoint],
     until: Epoch,
 ) -> Outcome<LightClient> {
     let (mut client, from) = match &trust.checkpoint {
         Some(file) => {
             let (chain, known): (Digest, CertifiedCheckpoint) =
-                decode(&read(file)?).map_err(bad)?;
+                decode(&read(file)?).map_err(bad_proof)?;
             let epoch = known.checkpoint.epoch;
             (
-                LightClient::trusting(ChainId(chain), &known.checkpoint).map_err(bad)?,
+                LightClient::trusting(ChainId(chain), &known.checkpoint).map_err(bad_proof)?,
                 epoch.0,
             )
         }
         None => {
             let genesis = load_genesis(context, trust.genesis.as_deref())?;
-            (LightClient::new(&genesis).map_err(bad)?, 0)
+            (LightClient::new(&genesis).map_err(bad_proof)?, 0)
         }
     };
 
@@ -107,7 +107,7 @@ fn client(
         .iter()
         .filter(|end| (from..until.0).contains(&end.checkpoint.epoch.0))
     {
-        client.follow(end, &Zip215).map_err(bad)?;
+        client.follow(end, &Zip215).map_err(bad_proof)?;
     }
     Ok(client)
 }
@@ -117,17 +117,19 @@ pub(crate) fn verify(
     height: u64,
     from: &Path,
     tx: Option<Hex>,
-    trust: &Trust,
+    trust: &TrustRoot,
     save: Option<&Path>,
 ) -> Outcome {
-    let found: FinalBlock = decode(&read(&from.join(name(height)))?).map_err(bad)?;
-    let epochs: Vec<CertifiedCheckpoint> = decode(&read(&from.join(EPOCHS))?).map_err(bad)?;
+    let found: FinalBlock =
+        decode(&read(&from.join(block_file_name(height)))?).map_err(bad_proof)?;
+    let epochs: Vec<CertifiedCheckpoint> =
+        decode(&read(&from.join(EPOCHS_FILE))?).map_err(bad_proof)?;
 
-    let client = client(context, trust, &epochs, found.checkpoint.checkpoint.epoch)?;
-    found.check(&client, &Zip215).map_err(bad)?;
+    let client = light_client(context, trust, &epochs, found.checkpoint.checkpoint.epoch)?;
+    found.check(&client, &Zip215).map_err(bad_proof)?;
     let header = &found.block.header;
     if header.sequence.0 != height {
-        return Err(bad(format!(
+        return Err(bad_proof(format!(
             "the file contains block {}, not the requested block",
             header.sequence
         )));
@@ -139,7 +141,7 @@ pub(crate) fn verify(
             let receipt = receipts.iter().find(|receipt| Hex::from(receipt.id) == id);
             Some(
                 receipt
-                    .ok_or_else(|| bad(format!("transaction {id} is not in the block")))?
+                    .ok_or_else(|| bad_proof(format!("transaction {id} is not in the block")))?
                     .code,
             )
         }
@@ -178,7 +180,7 @@ pub(crate) async fn audit(
     let trusted = match trust {
         Some(file) => Some(
             decode::<(Digest, CertifiedCheckpoint)>(&read(&file)?)
-                .map_err(bad)?
+                .map_err(bad_proof)?
                 .1
                 .checkpoint,
         ),
@@ -204,14 +206,14 @@ pub(crate) async fn audit(
         )));
     }
 
-    let shown = Shown::new(
+    let progress = ProgressDisplay::new(
         "blocks",
         (to - from).saturating_add(1),
         false,
         context.quiet,
     );
     let audited = chain
-        .audit(from..=to, trusted.as_ref(), &shown.callback())
+        .audit(from..=to, trusted.as_ref(), &progress.callback())
         .await?;
 
     match chain.broken_invariant().await {

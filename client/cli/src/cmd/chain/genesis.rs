@@ -9,7 +9,7 @@ use wmall_chain_runtime::channels::{self, channel_name};
 use wmall_ledger::{Genesis, NEWEST_PROTOCOL, Predecessor};
 use wmall_proto::BucketName;
 
-use super::account::{load, parse_key};
+use super::account::{load_key_file, parse_key};
 use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
@@ -143,7 +143,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
                 Some(old) => channel_name(&old)
                     .map(channels::sections)
                     .unwrap_or_default(),
-                None => sections(channel.as_ref().map(wmall_proto::NodeName::as_str)),
+                None => default_sections(channel.as_ref().map(wmall_proto::NodeName::as_str)),
             };
             let predecessor = successor_of.zip(snapshots).map(succeed).transpose()?;
 
@@ -180,7 +180,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
             ))
         }
         GenesisCommand::Add { dir, key, address } => {
-            let added = GenesisFiles::new(&dir).add(&load(&key)?, &address.to_string());
+            let added = GenesisFiles::new(&dir).add(&load_key_file(&key)?, &address.to_string());
             line(&added.map_err(|e| failed(&e))?.display().to_string())
         }
         GenesisCommand::Verify { dir, successor_of } => {
@@ -239,7 +239,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
 
 /// Returns the genesis sections of a new chain. They make the chain restricted: a key without funds
 /// or a permit cannot grow the state.
-pub(super) fn sections(channel: Option<&str>) -> Sections {
+pub(super) fn default_sections(channel: Option<&str>) -> Sections {
     let mut sections = channel.map(channels::sections).unwrap_or_default();
     sections.insert(
         "ledger".into(),

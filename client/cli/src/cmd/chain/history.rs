@@ -5,9 +5,9 @@ use wmall_chain_runtime::records::Record;
 use wmall_chain_runtime::{Change, Description, Part, Style, contracts, description};
 use wmall_ledger::{Receipt, Transaction, decode};
 
-use super::account::{AccountOf, address, id_of, parse_account};
-use super::amount::Labels;
-use super::receipt::no_payment;
+use super::account::{AccountArg, account_id_of, address, parse_account};
+use super::amount::AssetLabels;
+use super::receipt::describe_repeat;
 use crate::cmd::prelude::*;
 use crate::format::Format;
 
@@ -17,7 +17,7 @@ use crate::format::Format;
 pub(crate) struct SubjectArgs {
     /// Address, id or key file of the account.
     #[arg(value_parser = parse_account)]
-    pub(crate) account: Option<AccountOf>,
+    pub(crate) account: Option<AccountArg>,
     /// List the records under this topic instead of an account's transactions.
     #[arg(long)]
     pub(crate) topic: Option<String>,
@@ -40,13 +40,13 @@ pub(crate) struct HistoryArgs {
 }
 
 /// Maximum number of transactions requested from a validator per call.
-const PAGE: u32 = 100;
-const HIDDEN: &str = "a batch that this token's role may not see whole";
+const PAGE_SIZE: u32 = 100;
+const HIDDEN_ACTION: &str = "a batch that this token's role may not see whole";
 
 /// A final transaction in the history of an account or topic.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "HistoryEntry")]
-pub(crate) struct Entry {
+pub(crate) struct HistoryEntry {
     height: u64,
     time_ms: u64,
     id: Hex,
@@ -110,7 +110,7 @@ impl ContractPayment {
     }
 }
 
-impl Entry {
+impl HistoryEntry {
     fn new(entry: &EntryView) -> Outcome<Self> {
         let read =
             (!entry.transaction.0.is_empty()).then(|| decode::<Transaction>(&entry.transaction.0));
@@ -134,7 +134,7 @@ impl Entry {
             id: entry.id,
             code: entry.code,
             sender: unsigned.map_or(Hex([0; 32]), |unsigned| unsigned.sender.into()),
-            act: unsigned.map_or(HIDDEN.into(), |unsigned| {
+            act: unsigned.map_or(HIDDEN_ACTION.into(), |unsigned| {
                 wmall_chain_runtime::describe(&unsigned.body)
             }),
             description: unsigned.map(|unsigned| description(&unsigned.body, receipt.as_ref())),
@@ -156,11 +156,11 @@ impl Entry {
         let (sender, summary) = match (&self.description, &self.contract_payment) {
             (Some(action), _) => (address(self.sender), action.render(style)),
             (None, Some(payment)) => (address(payment.payer), payment.render(style)),
-            (None, None) => ("-".into(), HIDDEN.into()),
+            (None, None) => ("-".into(), HIDDEN_ACTION.into()),
         };
-        let done = match (self.code, self.repeats) {
+        let outcome = match (self.code, self.repeats) {
             (0, None) => summary,
-            (0, Some(first)) => format!("{summary}: {}", no_payment(first)),
+            (0, Some(first)) => format!("{summary}: {}", describe_repeat(first)),
             (code, _) => format!("{summary}: failed, {}", wmall_chain_runtime::explain(code)),
         };
 
@@ -169,14 +169,14 @@ impl Entry {
             time(self.time_ms),
             self.id.to_string(),
             sender,
-            done,
+            outcome,
         ]
     }
 }
 
 pub(crate) async fn history(context: &Context, chain: &ChainClient, args: HistoryArgs) -> Outcome {
     let subject = match (args.subject.account, args.subject.topic) {
-        (Some(account), _) => Subject::Account(id_of(account)?.into()),
+        (Some(account), _) => Subject::Account(account_id_of(account)?.into()),
         (None, topic) => Subject::Topic(topic.unwrap_or_default()),
     };
     let from = PlaceView {
@@ -191,19 +191,19 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
     let mut next = from;
     let mut more = true;
     while more && all.len() < args.limit as usize {
-        let wanted = PAGE.min(args.limit - all.len() as u32);
+        let wanted = PAGE_SIZE.min(args.limit - all.len() as u32);
         let part = chain.history(subject.clone(), next, wanted).await?;
         more = part.entries.len() == wanted as usize;
         next = part.next;
         for entry in &part.entries {
-            all.push(Entry::new(entry)?);
+            all.push(HistoryEntry::new(entry)?);
         }
     }
 
     let shown = all
         .iter()
         .filter(|_| matches!(context.format, Format::Table));
-    let rows = Labels::render(chain, |style| {
+    let rows = AssetLabels::render(chain, |style| {
         Vec::from_iter(shown.clone().map(|entry| entry.row(style)))
     })
     .await;
@@ -229,10 +229,10 @@ async fn follow(
 ) -> Outcome {
     let mut following = chain.follow(subject, from).await?;
     while let Some(entry) = following.next().await {
-        let entry = Entry::new(&entry?)?;
+        let entry = HistoryEntry::new(&entry?)?;
         match context.format {
             Format::Table => line(
-                &Labels::render(chain, |style| entry.row(style))
+                &AssetLabels::render(chain, |style| entry.row(style))
                     .await
                     .join("  "),
             )?,
@@ -346,7 +346,7 @@ pub(crate) async fn statement(
         Ok(open) => open,
     };
     open.positions.retain(|position| position.asset == asset);
-    let foot = match open.positions.is_empty() && !open.is_partial {
+    let footer = match open.positions.is_empty() && !open.is_partial {
         true => String::new(),
         false => format!("\n\n{}", super::positions::describe(chain, &open).await),
     };
@@ -361,7 +361,7 @@ pub(crate) async fn statement(
         positions: open.positions,
         has_more_positions: open.is_partial,
     };
-    let labels = Labels::of(chain, [asset]).await;
+    let labels = AssetLabels::fetch(chain, [asset]).await;
     context.format.print(&statement, |statement| {
         let name = labels.name(asset);
         let height = statement.height;
@@ -378,6 +378,6 @@ pub(crate) async fn statement(
                 .changes
                 .iter()
                 .map(|change| change.row(|units| labels.show(asset, units))),
-        ) + &foot
+        ) + &footer
     })
 }

@@ -4,8 +4,8 @@ use serde::Deserialize;
 use wmall_chain_runtime::payments::{Act, OpenHold};
 use wmall_chain_runtime::queries::{self, TypedQuery};
 
-use super::account::{AccountOf, Recipient, address, id_of, parse_account};
-use super::amount::{AmountArgs, AssetOf, Labels};
+use super::account::{AccountArg, Recipient, account_id_of, address, parse_account};
+use super::amount::{AmountArgs, AssetArg, AssetLabels};
 use super::payment::{NoteArgs, pay};
 use super::transaction::{ExecuteArgs, execute};
 use crate::cmd::prelude::*;
@@ -23,7 +23,7 @@ pub(crate) enum HoldCommand {
         amount: AmountArgs,
         /// Symbol or id of the asset to reserve.
         #[arg(long, default_value = "0")]
-        asset: AssetOf,
+        asset: AssetArg,
         /// Time after which the hold expires, and the payer gets the amount back.
         #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "1day")]
         ttl: Duration,
@@ -62,14 +62,14 @@ pub(crate) enum HoldCommand {
     Ls {
         /// List only the holds that this account pays or receives: an address, id or key file.
         #[arg(value_parser = parse_account)]
-        account: Option<AccountOf>,
+        account: Option<AccountArg>,
     },
 }
 
 /// An open hold in a list.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ListedHold")]
-pub(crate) struct Listed {
+pub(crate) struct ListedHold {
     #[serde(with = "Decimal")]
     id: u64,
     payer: Hex,
@@ -87,11 +87,11 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
     );
     let mut from = 0u64;
     loop {
-        let Page {
+        let HoldsPage {
             holds: mut page,
             next,
         } = match chain
-            .run_query(queries::Holds { from }.decoded_as::<Vec<Listed>>())
+            .run_query(queries::Holds { from }.decoded_as::<Vec<ListedHold>>())
             .await
         {
             // Only an auditor's token sees all holds.
@@ -106,7 +106,7 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
                     )
                     .await?
             }
-            all => all.map(|holds| Page {
+            all => all.map(|holds| HoldsPage {
                 next: holds.last().and_then(|last| last.id.checked_add(1)),
                 holds,
             })?,
@@ -115,7 +115,7 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
         page.retain(|hold| {
             account.is_none_or(|account| [hold.payer, hold.payee].contains(&account))
         });
-        let labels = Labels::of(
+        let labels = AssetLabels::fetch(
             chain,
             Vec::from_iter(page.iter().map(|hold| AssetId(hold.asset))),
         )
@@ -148,7 +148,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             note,
             execute,
         } => {
-            let (asset, units) = amount.of(chain, &asset).await?;
+            let (asset, units) = amount.resolve(chain, &asset).await?;
             let to = to.checked(chain).await?;
             let duration_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
             pay(
@@ -177,11 +177,11 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
                     units: None,
                     amount: None,
                 } => terms.units,
-                amount => amount.of(chain, &AssetOf::Id(terms.asset)).await?.1,
+                amount => amount.resolve(chain, &AssetArg::Id(terms.asset)).await?.1,
             };
 
             if units > terms.units {
-                let held = Labels::of(chain, [terms.asset])
+                let held = AssetLabels::fetch(chain, [terms.asset])
                     .await
                     .show(terms.asset, terms.units);
                 return Err(Failure::check(
@@ -201,13 +201,13 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             list(
                 context,
                 chain,
-                account.map(id_of).transpose()?.map(Into::into),
+                account.map(account_id_of).transpose()?.map(Into::into),
             )
             .await
         }
         HoldCommand::Show { hold: id } => {
             let terms = chain.hold(id).await?;
-            let amount = Labels::of(chain, [terms.asset])
+            let amount = AssetLabels::fetch(chain, [terms.asset])
                 .await
                 .show(terms.asset, terms.units);
             context.format.print(&OpenHold { id, terms }, |_| {
@@ -223,7 +223,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
 }
 
 #[derive(serde::Deserialize)]
-struct Page {
-    holds: Vec<Listed>,
+struct HoldsPage {
+    holds: Vec<ListedHold>,
     next: Option<u64>,
 }

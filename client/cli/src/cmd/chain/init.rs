@@ -17,10 +17,10 @@ use wmall_proto::identity::Scope;
 use wmall_proto::{Address, MetadataAddress, NodeName, Role};
 use wmall_transport::Identity;
 
-use super::account::{load, parse_key};
+use super::account::{load_key_file, parse_key};
 use super::genesis::ProtocolArg;
 use crate::cmd::files::create_directory;
-use crate::cmd::nodes::cluster_init::second_port;
+use crate::cmd::nodes::cluster_init::secondary_port;
 use crate::cmd::nodes::join;
 use crate::cmd::prelude::*;
 
@@ -81,11 +81,11 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
     let store = context.connect().await?;
     let files = GenesisFiles::new(&dir.join("genesis"));
     if !files.exists() {
-        found(&dir, &validators, council, channel, protocol)?;
+        create_genesis(&dir, &validators, council, channel, protocol)?;
     }
     let genesis = files.load().map_err(failed)?;
 
-    let is_named = |v: &MetadataAddress| {
+    let is_in_genesis = |v: &MetadataAddress| {
         let address = v.address.to_string();
         validator_dir(&dir, &v.name).exists()
             && genesis
@@ -100,7 +100,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
         ))
         .hint("use another directory"));
     }
-    if genesis.validators.len() != validators.len() || !validators.iter().all(is_named) {
+    if genesis.validators.len() != validators.len() || !validators.iter().all(is_in_genesis) {
         let reason = format!(
             "{} already contains the genesis of a chain with different validators",
             dir.display()
@@ -112,7 +112,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
     let scopes = make_buckets(&store, &genesis.id()).await?;
     for validator in &validators {
         let folder = validator_dir(&dir, &validator.name);
-        equip(
+        provision_validator(
             &store, &config, &folder, validator, &files, channel, &scopes,
         )
         .await?;
@@ -132,7 +132,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
 
 /// Returns the loopback address on which a validator serves RPC to local clients.
 pub(crate) fn rpc_address(address: &Address) -> SocketAddr {
-    (Ipv4Addr::LOCALHOST, second_port(address.port())).into()
+    (Ipv4Addr::LOCALHOST, secondary_port(address.port())).into()
 }
 
 fn validator_dir(dir: &Path, validator: &NodeName) -> PathBuf {
@@ -140,25 +140,25 @@ fn validator_dir(dir: &Path, validator: &NodeName) -> PathBuf {
 }
 
 /// Creates the keys, then the validators' directories, and finally the genesis.
-fn found(
+fn create_genesis(
     dir: &Path,
     validators: &[MetadataAddress],
     council: Vec<Hex>,
     channel: Option<&str>,
     protocol: ProtocolArg,
 ) -> Outcome {
-    if let Some(there) = validators
+    if let Some(existing) = validators
         .iter()
         .map(|v| validator_dir(dir, &v.name))
-        .find(|folder| folder.exists())
+        .find(|path| path.exists())
     {
-        return Err(Failure::usage(format!("{} already exists", there.display())).hint(
+        return Err(Failure::usage(format!("{} already exists", existing.display())).hint(
             "it may hold a key: move it aside if it is left over from an interrupted `chain init`; otherwise choose another \
                  validator name",
         ));
     }
 
-    let whole = dir.join("genesis");
+    let final_dir = dir.join("genesis");
     let staged = dir.join("genesis.new");
     if staged.exists() {
         std::fs::remove_dir_all(&staged).map_err(failed)?;
@@ -172,14 +172,14 @@ fn found(
         ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
     };
     files
-        .create_with(&chain, &super::genesis::sections(channel))
+        .create_with(&chain, &super::genesis::default_sections(channel))
         .map_err(failed)?;
 
     validators
         .iter()
-        .try_for_each(|validator| write(dir, &files, validator))?;
+        .try_for_each(|validator| create_validator_dir(dir, &files, validator))?;
     files.load().map_err(failed)?;
-    std::fs::rename(staged, whole).map_err(failed)
+    std::fs::rename(staged, final_dir).map_err(failed)
 }
 
 /// Returns the given council keys or, if there are none, the key in `council.key`, which is generated if it
@@ -192,7 +192,7 @@ fn council_keys(dir: &Path, named: Vec<Hex>) -> Outcome<Vec<Hex>> {
     create_directory(dir)?;
     let path = dir.join("council.key");
     if path.exists() {
-        return Ok(vec![Hex(load(&path)?.public())]);
+        return Ok(vec![Hex(load_key_file(&path)?.public())]);
     }
 
     let key = KeyFile::generate().map_err(failed)?;
@@ -200,11 +200,15 @@ fn council_keys(dir: &Path, named: Vec<Hex>) -> Outcome<Vec<Hex>> {
     Ok(vec![Hex(key.public())])
 }
 
-fn write(dir: &Path, genesis: &GenesisFiles, validator: &MetadataAddress) -> Outcome {
-    let folder = validator_dir(dir, &validator.name);
-    create_directory(&folder)?;
+fn create_validator_dir(
+    dir: &Path,
+    genesis: &GenesisFiles,
+    validator: &MetadataAddress,
+) -> Outcome {
+    let node_dir = validator_dir(dir, &validator.name);
+    create_directory(&node_dir)?;
     Ok(write_validator(
-        &folder.join("validator.toml"),
+        &node_dir.join("validator.toml"),
         &validator_config(validator),
         (genesis, &validator.address),
     )?)
@@ -225,16 +229,16 @@ pub(crate) fn validator_config(MetadataAddress { name, address }: &MetadataAddre
 }
 
 /// Gives a validator's directory the genesis, a `client.toml`, and an identity in the store.
-pub(crate) async fn equip(
+pub(crate) async fn provision_validator(
     store: &Client,
-    own: &ClientConfig,
-    folder: &Path,
+    operator_config: &ClientConfig,
+    node_dir: &Path,
     MetadataAddress { name, address }: &MetadataAddress,
     genesis: &GenesisFiles,
     channel: Option<&str>,
     scopes: &[Scope],
 ) -> Outcome {
-    let copy = folder.join("genesis");
+    let copy = node_dir.join("genesis");
     if !GenesisFiles::new(&copy).exists() {
         genesis.copy_to(&copy).map_err(failed)?;
     }
@@ -246,11 +250,11 @@ pub(crate) async fn equip(
     });
     let config = ClientConfig {
         chain,
-        ..ClientConfig::new("identity".into(), own.metadata.clone())
+        ..ClientConfig::new("identity".into(), operator_config.metadata.clone())
     };
-    join::write_config(&folder.join("client.toml"), config.to_text())?;
+    join::write_config(&node_dir.join("client.toml"), config.to_text())?;
 
-    enrol(store, folder, &store_name(channel, name)?, scopes).await
+    enrol(store, node_dir, &store_name(channel, name)?, scopes).await
 }
 
 /// Returns a validator's user name in the store. For a channel, the name is prefixed with the
@@ -262,8 +266,8 @@ pub(crate) fn store_name(channel: Option<&str>, name: &NodeName) -> Outcome<Node
 }
 
 /// Registers a validator as a user of the store with the given scopes, unless it already has an identity.
-async fn enrol(store: &Client, folder: &Path, name: &NodeName, scopes: &[Scope]) -> Outcome {
-    let identity = folder.join("identity");
+async fn enrol(store: &Client, node_dir: &Path, name: &NodeName, scopes: &[Scope]) -> Outcome {
+    let identity = node_dir.join("identity");
     if Identity::exists(&identity) {
         return Ok(());
     }

@@ -2,7 +2,7 @@
 
 use wmall_chain_api::SealError;
 
-use super::account::load;
+use super::account::load_key_file;
 use super::transaction::ExecuteArgs;
 use crate::cmd::prelude::*;
 
@@ -62,7 +62,7 @@ pub(crate) struct PassphraseArgs {
 /// A public key and the id of its account.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Key")]
-pub(crate) struct Shown {
+pub(crate) struct KeySummary {
     key: Hex,
     account: Hex,
     /// The checksummed form of `key`.
@@ -85,14 +85,15 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
             context.confirm(format!("created {}", file.display()));
             key
         }
-        KeyCommand::Show { file } => load(&file)?,
+        KeyCommand::Show { file } => load_key_file(&file)?,
         KeyCommand::Export {
             file,
             out,
             passphrase,
         } => {
-            let key = load(&file)?;
-            key.seal(&out, &passphrase.read(true)?).map_err(sealed)?;
+            let key = load_key_file(&file)?;
+            key.seal(&out, &passphrase.read(true)?)
+                .map_err(seal_failure)?;
             context.confirm(format!("created {}", out.display()));
             key
         }
@@ -105,7 +106,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
             // Earlier releases treated a byte order mark in the passphrase file as part of the passphrase.
             let key = KeyFile::unseal(&file, &passphrase)
                 .or_else(|_| KeyFile::unseal(&file, &format!("\u{feff}{passphrase}")));
-            let key = key.map_err(sealed)?;
+            let key = key.map_err(seal_failure)?;
 
             key.save(&out)
                 .map_err(|e| Failure::local("cannot write the key file", &e))?;
@@ -114,7 +115,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
         }
     };
 
-    let shown = Shown {
+    let shown = KeySummary {
         key: Hex(key.public()),
         account: key.account().into(),
         public_key: wmall_ledger::show_key(&key.public()),
@@ -125,7 +126,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
     })
 }
 
-fn sealed(error: SealError) -> Failure {
+fn seal_failure(error: SealError) -> Failure {
     match error {
         SealError::Passphrase(_) => Failure::check("denied", error.to_string()),
         SealError::File(error) => Failure::local("cannot use the encrypted key file", &error),

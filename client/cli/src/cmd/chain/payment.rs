@@ -4,7 +4,7 @@ use wmall_chain_runtime::assets;
 use wmall_chain_runtime::payments::{Act, Note, REFERENCE_USED};
 
 use super::account::Recipient;
-use super::amount::{AmountArgs, AssetOf};
+use super::amount::{AmountArgs, AssetArg};
 use super::transaction::{self, ExecuteArgs};
 use crate::cmd::prelude::*;
 
@@ -37,7 +37,7 @@ pub(crate) struct TransferArgs {
     amount: AmountArgs,
     /// Symbol or id of the asset to transfer.
     #[arg(long, default_value = "0")]
-    asset: AssetOf,
+    asset: AssetArg,
     /// Schedule the transfer: debit the sender now, and credit the recipient after this delay, such as 14days.
     #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with_all = ["memo", "reference"])]
     after: Option<Duration>,
@@ -52,7 +52,7 @@ pub(crate) async fn transfer(
     chain: &ChainClient,
     args: TransferArgs,
 ) -> Outcome {
-    let (asset, units) = args.amount.of(chain, &args.asset).await?;
+    let (asset, units) = args.amount.resolve(chain, &args.asset).await?;
     let to = args.to.checked(chain).await?;
 
     let plain = match args.after {
@@ -99,14 +99,14 @@ pub(crate) async fn pay(
             .await?
     {
         if first.content == act.content() {
-            return transaction::repeated(context, chain, &first).await;
+            return transaction::print_repeated(context, chain, &first).await;
         }
 
         let why = format!(
             "the reference {:?} was used for a different payment; nothing was sent",
             note.reference
         );
-        return Err(Failure::of_result(REFERENCE_USED, why));
+        return Err(Failure::from_result_code(REFERENCE_USED, why));
     }
 
     let body = plain
@@ -124,7 +124,7 @@ pub(crate) async fn pay(
 
 /// Prints the transaction that used `reference`: a payment by `sender` or, if `sender` is a
 /// merchant, an award, reversal or redemption.
-pub(crate) async fn look_up(
+pub(crate) async fn show_reference(
     context: &Context,
     chain: &ChainClient,
     sender: AccountId,
@@ -139,14 +139,14 @@ pub(crate) async fn look_up(
             "it is safe to send the payment with this reference, also if an earlier attempt is still pending",
         )
     };
-    let of_till = async || match chain.points(&sender).await {
+    let find_till_entry = async || match chain.points(&sender).await {
         Err(wmall_client::ChainError::NotFound(_)) => Ok(None),
         _ => chain.till_entry(&sender, reference).await,
     };
 
     let (id, height) = match chain.reference(&sender, reference).await? {
         Some(first) => (first.transaction, first.height),
-        None => of_till()
+        None => find_till_entry()
             .await?
             .map(|first| (first.transaction, first.height))
             .ok_or_else(unused)?,

@@ -55,7 +55,7 @@ pub(super) async fn describe(chain: &ChainClient, open: &OpenPositions) -> Strin
                 .unwrap_or_default(),
         ]
     };
-    let rows = Labels::render(chain, |style| {
+    let rows = AssetLabels::render(chain, |style| {
         Vec::from_iter(open.positions.iter().map(|position| row(position, style)))
     })
     .await;

@@ -2,9 +2,9 @@
 //! decisions.
 
 pub(crate) use crate::cmd::chain::account::{
-    AccountOf, Recipient, SignArgs, id_of, load, parse_account,
+    AccountArg, Recipient, SignArgs, account_id_of, load_key_file, parse_account,
 };
-pub(crate) use crate::cmd::chain::amount::{AssetOf, Labels, parse_amount, show_amount};
+pub(crate) use crate::cmd::chain::amount::{AssetArg, AssetLabels, parse_amount, show_amount};
 pub(crate) use crate::cmd::chain::council::{DecisionFile, propose};
 pub(crate) use crate::cmd::chain::transaction::{ExecuteArgs, execute};
 pub(crate) use crate::cmd::prelude::*;

@@ -9,7 +9,7 @@ use wmall_chain_runtime::{decode_act, description, explain, first_use, mall, poi
 use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Unsigned};
 
 use super::account::address;
-use super::amount::Labels;
+use super::amount::AssetLabels;
 use crate::cmd::prelude::*;
 use crate::format::Format;
 
@@ -58,11 +58,11 @@ pub(crate) struct Done {
 }
 
 /// Describes the result of a transaction that repeats the reference of the transaction `first`.
-pub(crate) fn no_payment(first: Hex) -> String {
+pub(crate) fn describe_repeat(first: Hex) -> String {
     format!("not paid again, because {first} has used the reference")
 }
 
-fn describe_event(event: &Event, labels: &Labels) -> (&'static str, String) {
+fn describe_event(event: &Event, labels: &AssetLabels) -> (&'static str, String) {
     match LedgerEvent::of(event) {
         Some(LedgerEvent::Transfer {
             asset,
@@ -192,19 +192,19 @@ pub(crate) async fn print(
         } => Some((asset, debt)),
         _ => None,
     }));
-    let of_debts = debts.iter().map(|(asset, _)| *asset);
+    let debt_assets = debts.iter().map(|(asset, _)| *asset);
 
     let action = body
         .filter(|_| matches!(context.format, Format::Table))
         .map(|body| description(body, Some(receipt)));
-    let action = Labels::render(chain, |style| {
+    let action = AssetLabels::render(chain, |style| {
         action.as_ref().map(|action| action.render(style))
     });
-    let assets = assets.filter_map(|event| event.asset()).chain(of_debts);
-    let (action, labels) = tokio::join!(action, Labels::of(chain, Vec::from_iter(assets)));
+    let assets = assets.filter_map(|event| event.asset()).chain(debt_assets);
+    let (action, labels) = tokio::join!(action, AssetLabels::fetch(chain, Vec::from_iter(assets)));
 
     context.format.print(&done, |done| {
-        let of_sender = unsigned
+        let sender_lines = unsigned
             .map(|unsigned| ("sender", unsigned.sender.address()))
             .into_iter()
             .chain(action.clone().map(|action| ("action", action)));
@@ -224,7 +224,7 @@ pub(crate) async fn print(
             .map(|event| describe_event(event, &labels));
         let events = done
             .repeats
-            .map(|first| ("repeat", no_payment(first)))
+            .map(|first| ("repeat", describe_repeat(first)))
             .into_iter()
             .chain(events)
             .chain(debts);
@@ -232,7 +232,7 @@ pub(crate) async fn print(
         let order = mall::Event::order_in(receipt)
             .map(|(id, state)| ("order", format!("{id}, {state:?}").to_lowercase()));
 
-        let lines = of_sender
+        let lines = sender_lines
             .chain(events)
             .chain(proposal)
             .chain(order)
@@ -247,7 +247,7 @@ pub(crate) async fn print(
     let Some(reason) = done.reason else {
         return Ok(());
     };
-    Err(Failure::of_result(
+    Err(Failure::from_result_code(
         done.code,
         format!(
             "the transaction failed: {reason}; only its fee of {} was paid",

@@ -59,10 +59,10 @@ pub(crate) enum RecoveryCommand {
     Show {
         /// Address of the account, or its key file.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
         /// Your own address or key file, if you ask as one of its guardians.
         #[arg(long, value_parser = parse_account)]
-        guardian: Option<AccountOf>,
+        guardian: Option<AccountArg>,
     },
 }
 
@@ -77,7 +77,7 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
         .unwrap_or(vec![old.public()]);
 
     let new = if out.exists() {
-        load(out)?
+        load_key_file(out)?
     } else {
         old.successor()
             .map_err(|error| Failure::local("cannot generate a key", &error))?
@@ -150,10 +150,10 @@ fn describe(
         )
     };
 
-    let named = accounts
+    let guardian_rows = accounts
         .iter()
         .map(|guardian| ("guardian", guardian.address()));
-    let asked = requests.iter().map(|request| {
+    let request_rows = requests.iter().map(|request| {
         let by = if request.by == wmall_ledger::council() {
             "the council".into()
         } else {
@@ -170,7 +170,12 @@ fn describe(
         )
     });
 
-    fields([("rule", rule)].into_iter().chain(named).chain(asked))
+    fields(
+        [("rule", rule)]
+            .into_iter()
+            .chain(guardian_rows)
+            .chain(request_rows),
+    )
 }
 
 pub(super) async fn run(
@@ -180,8 +185,8 @@ pub(super) async fn run(
 ) -> Outcome {
     let (act, args) = match command {
         RecoveryCommand::Show { account, guardian } => {
-            let account = id_of(account)?;
-            let guardian = guardian.map(id_of).transpose()?;
+            let account = account_id_of(account)?;
+            let guardian = guardian.map(account_id_of).transpose()?;
             let protection = match chain.protection(&account).await {
                 Err(refused @ wmall_client::ChainError::Refused(_)) => {
                     let guarded = chain.guarded(&account, guardian).await.unwrap_or_default();

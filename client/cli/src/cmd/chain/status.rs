@@ -56,11 +56,11 @@ fn describe_state(status: &StatusView) -> String {
 
 pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
     let all = chain.statuses().await;
-    let answers: Vec<&StatusView> = all
+    let responses: Vec<&StatusView> = all
         .iter()
         .filter_map(|(_, status)| status.as_ref().ok())
         .collect();
-    if answers.is_empty() {
+    if responses.is_empty() {
         let (_, last) = all
             .into_iter()
             .next_back()
@@ -68,8 +68,8 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
         return Err(last.map_or_else(Failure::from, |_| Failure::usage("no validator responds")));
     }
 
-    let most = |value: fn(&StatusView) -> u64| {
-        answers
+    let max_of = |value: fn(&StatusView) -> u64| {
+        responses
             .iter()
             .map(|status| value(status))
             .max()
@@ -78,7 +78,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
 
     // If any validator has found a gap in the archive, use its persisted height: the others may not have
     // scanned the archive yet.
-    let with_gap = answers.iter().filter(|s| {
+    let with_gap = responses.iter().filter(|s| {
         s.archive
             .as_ref()
             .is_some_and(|archive| archive.gap.is_some())
@@ -89,15 +89,15 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             .iter()
             .map(|finding| format!("{}: {}", finding.code, finding.what))
             .collect(),
-        height: most(|s| s.height),
-        final_height: most(|s| s.final_height),
+        height: max_of(|s| s.height),
+        final_height: max_of(|s| s.final_height),
         persisted_height: with_gap
             .map(|s| s.persisted_height)
             .min()
-            .unwrap_or(most(|s| s.persisted_height)),
-        view: most(|s| s.view),
-        epoch: most(|s| s.epoch),
-        protocol: most(|s| {
+            .unwrap_or(max_of(|s| s.persisted_height)),
+        view: max_of(|s| s.view),
+        epoch: max_of(|s| s.epoch),
+        protocol: max_of(|s| {
             s.protocol
                 .as_ref()
                 .map_or(1, |protocol| protocol.current.into())

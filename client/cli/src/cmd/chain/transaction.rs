@@ -8,8 +8,8 @@ use wmall_chain_runtime::records::Record;
 use wmall_client::{Acknowledged, Plan, PlanError, Provable};
 use wmall_ledger::{Transaction, Unsigned};
 
-use super::account::{SignArgs, load, load_for};
-use super::amount::with_amounts;
+use super::account::{SignArgs, load_key_file, load_key_for};
+use super::amount::failure_with_amounts;
 use super::{draft, receipt};
 use crate::cmd::prelude::*;
 
@@ -50,7 +50,7 @@ pub(crate) struct ExecuteArgs {
     sponsor: Option<PathBuf>,
     /// Act for an account that has this key as a replacement, or among several keys: its address, or `foundation`.
     /// If more keys must sign, add --draft.
-    #[arg(long, value_name = "ACCOUNT", value_parser = draft::parse_shared)]
+    #[arg(long, value_name = "ACCOUNT", value_parser = draft::parse_shared_account)]
     as_account: Option<AccountId>,
     /// Write the signed transaction to this file instead of sending it, for `chain draft sign` and `chain submit`.
     #[arg(long, value_name = "FILE", conflicts_with = "sponsor")]
@@ -65,11 +65,11 @@ pub(crate) struct ExecuteArgs {
 impl ExecuteArgs {
     /// Loads the key, as a signer of the sending account.
     pub(crate) fn key(&self) -> Outcome<KeyFile> {
-        load_for(&self.sign.key, self.as_account)
+        load_key_for(&self.sign.key, self.as_account)
     }
 
     fn sponsor(&self) -> Outcome<Option<KeyFile>> {
-        self.sponsor.as_deref().map(load).transpose()
+        self.sponsor.as_deref().map(load_key_file).transpose()
     }
 
     /// Returns the accounts that the transaction shows as its sender and its fee payer.
@@ -77,7 +77,7 @@ impl ExecuteArgs {
         let keys = [&self.sign.key]
             .into_iter()
             .chain(&self.sponsor)
-            .map(|file| Ok(load(file)?.account()));
+            .map(|file| Ok(load_key_file(file)?.account()));
         keys.chain(self.as_account.into_iter().chain(self.fee_payer).map(Ok))
             .collect()
     }
@@ -140,7 +140,7 @@ pub(crate) async fn check(
         .plan(action)
         .await
     {
-        Err(rejected @ PlanError::Rejected(_)) => Err(with_amounts(chain, rejected).await),
+        Err(rejected @ PlanError::Rejected(_)) => Err(failure_with_amounts(chain, rejected).await),
         // Ignore other errors: the send that follows retries, and reports why no validator accepts
         // the transaction.
         planned => Ok(planned.ok()),
@@ -185,7 +185,7 @@ pub(crate) async fn execute_proven(
     };
 
     let unsigned = planner.unsigned(action.body);
-    acknowledged(
+    print_acknowledged(
         context,
         chain,
         executed.id,
@@ -211,14 +211,14 @@ pub(crate) async fn submit(
             chain.check(&transaction.unsigned, &signers).await
         && !is_known(chain, id).await
     {
-        return Err(with_amounts(chain, rejected).await);
+        return Err(failure_with_amounts(chain, rejected).await);
     }
 
     let sent = chain.send_draft(transaction, stage(args)).await?;
-    acknowledged(context, chain, id, &transaction.unsigned, &sent, args).await
+    print_acknowledged(context, chain, id, &transaction.unsigned, &sent, args).await
 }
 
-async fn acknowledged(
+async fn print_acknowledged(
     context: &Context,
     chain: &ChainClient,
     id: Hex,
@@ -233,7 +233,7 @@ async fn acknowledged(
             print_ordered(context, id, proof.header.sequence.0)
         }
         Acknowledged::Final(proof) => match Referenced::repeated_by(&proof.receipt) {
-            Some(first) => repeated(context, chain, &first).await,
+            Some(first) => print_repeated(context, chain, &first).await,
             None => receipt::print(context, chain, proof, Some(unsigned), false).await,
         },
     }
@@ -252,7 +252,7 @@ fn print_ordered(context: &Context, id: Hex, height: u64) -> Outcome {
 }
 
 /// Prints the result of the transaction that first used a reference.
-pub(crate) async fn repeated(
+pub(crate) async fn print_repeated(
     context: &Context,
     chain: &ChainClient,
     first: &Referenced,
@@ -320,14 +320,14 @@ pub(crate) async fn show(
         let record = unsigned
             .and_then(|unsigned| Record::of(&unsigned.body))
             .filter(|_| is_stored);
-        let none = || {
+        let not_a_record = || {
             Failure::check(
                 "not_found",
                 format!("transaction {id} is not a final record; nothing was saved"),
             )
             .hint("`wmall chain history --topic TOPIC` lists the records of a topic")
         };
-        let data = record.ok_or_else(none)?.data;
+        let data = record.ok_or_else(not_a_record)?.data;
 
         if file == Path::new("-") {
             let mut out = std::io::stdout();

@@ -5,10 +5,10 @@ use std::io::Read;
 use serde_json::Value;
 use wmall_client::{Proven, verify_proof_file};
 
-use super::export::{self, Trust, VerifiedBlock};
+use super::export::{self, TrustRoot, VerifiedBlock};
 use crate::cmd::prelude::*;
 
-const MAX_PROOF_FILE: u64 = 32 << 20;
+const MAX_PROOF_FILE_BYTES: u64 = 32 << 20;
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
@@ -52,7 +52,7 @@ pub(crate) enum Verified {
 
 /// Appends one line for each text, number or flag in `value`. Account ids become addresses.
 fn add_lines(path: &str, value: &Value, out: &mut String) {
-    const ACCOUNTS: [&str; 8] = [
+    const ACCOUNT_FIELDS: [&str; 8] = [
         "account",
         "merchant",
         "issuer",
@@ -73,7 +73,7 @@ fn add_lines(path: &str, value: &Value, out: &mut String) {
     let is_account = path
         .rsplit('.')
         .next()
-        .is_some_and(|name| ACCOUNTS.contains(&name));
+        .is_some_and(|name| ACCOUNT_FIELDS.contains(&name));
 
     match value {
         Value::Object(fields) => fields
@@ -128,7 +128,7 @@ fn check_file(context: &Context, file: &Path, genesis: Option<&Path>) -> Outcome
     let genesis = export::load_genesis(context, genesis)?;
     let mut bytes = Vec::new();
     let read = std::fs::File::open(file)
-        .and_then(|file| file.take(MAX_PROOF_FILE).read_to_end(&mut bytes));
+        .and_then(|file| file.take(MAX_PROOF_FILE_BYTES).read_to_end(&mut bytes));
     read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
 
     let claims = verify_proof_file(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
@@ -155,7 +155,7 @@ pub(super) fn run(context: &Context, args: VerifyArgs) -> Outcome {
             height,
             &from,
             tx,
-            &Trust {
+            &TrustRoot {
                 genesis,
                 checkpoint: trust,
             },

@@ -56,14 +56,14 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
     let mut next = first.saturating_sub(1).max(1);
     let mut more = true;
     while more && (lines.len() as u64) < u64::from(args.limit) + 1 {
-        let (page, goes_on) = store.audit_log(next, 1000).await?;
+        let (page, has_more) = store.audit_log(next, 1000).await?;
         next += page.len() as u64;
-        more = goes_on && !page.is_empty();
+        more = has_more && !page.is_empty();
         lines.extend(page);
     }
     store.close().await;
 
-    check(&lines)?;
+    check_hash_chain(&lines)?;
     lines.retain(|l| l.number >= first);
     if lines.len() > args.limit as usize {
         lines.truncate(args.limit as usize);
@@ -92,7 +92,7 @@ async fn follow(context: &Context, store: &Client, first: u64) -> Result<(), Fai
         let (page, more) = store.audit_log(next, 1000).await?;
         next += page.len() as u64;
         let lines: Vec<AuditRecord> = last.take().into_iter().chain(page).collect();
-        check(&lines)?;
+        check_hash_chain(&lines)?;
 
         for line in lines.iter().filter(|line| line.number > shown) {
             match context.format {
@@ -129,7 +129,7 @@ fn verify(file: &Path) -> Result<(), Failure> {
     let lines: Result<Vec<AuditRecord>, _> = text.lines().map(serde_json::from_str).collect();
     let lines = lines.map_err(|e| failed(&e))?;
 
-    check(&lines)?;
+    check_hash_chain(&lines)?;
     match (lines.first(), lines.last()) {
         (Some(first), Some(last)) => crate::output::line(&format!(
             "lines {} to {} form an unbroken hash chain",
@@ -143,7 +143,7 @@ fn verify(file: &Path) -> Result<(), Failure> {
 }
 
 /// Checks that the entries are numbered consecutively and that each contains the hash of the previous one.
-fn check(lines: &[AuditRecord]) -> Result<(), Failure> {
+fn check_hash_chain(lines: &[AuditRecord]) -> Result<(), Failure> {
     let follows = |pair: &[AuditRecord]| {
         pair[1].number == pair[0].number + 1 && pair[1].before == pair[0].hash()
     };

@@ -10,7 +10,7 @@ use wmall_proto::capacity::{CapacityLevel, CapacityReport, Crossing, Forecast, L
 use wmall_proto::insight::{InsightQuery, UsageRecord};
 
 use super::growth::ChainGrowth;
-use super::insight::{describe_tables, report};
+use super::insight::{describe_tables, fetch_report};
 use super::scenario::{ScenarioArgs, needs_upgrade};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
@@ -68,7 +68,7 @@ pub(crate) async fn capacity(
 }
 
 async fn usage(store: &Client) -> Result<Usage, Failure> {
-    Ok(report(store, InsightQuery::Usage)
+    Ok(fetch_report(store, InsightQuery::Usage)
         .await?
         .unwrap_or_default())
 }
@@ -91,7 +91,7 @@ async fn show(context: &Context, store: &Client) -> Result<(), Failure> {
 }
 
 async fn history(context: &Context, store: &Client) -> Result<(), Failure> {
-    let records: Vec<UsageRecord> = report(store, InsightQuery::History)
+    let records: Vec<UsageRecord> = fetch_report(store, InsightQuery::History)
         .await?
         .ok_or_else(needs_upgrade)?;
     context

@@ -35,12 +35,14 @@ pub(crate) async fn drain(
 
     // If a drain is already in progress, attach to its job instead of starting another.
     let under_way = view.job.filter(|_| !args.consent.dry_run);
-    empty(
+    run_drain(
         context,
         &store,
-        (place, operation, under_way),
+        place,
+        operation,
+        under_way,
         args,
-        text(&view, true),
+        describe_drain(&view, true),
     )
     .await?;
     store.close().await;
@@ -49,43 +51,46 @@ pub(crate) async fn drain(
 
 pub(crate) async fn replace(
     context: &Context,
-    (old, new): (NodeOrDisk, NodeOrDisk),
+    old: NodeOrDisk,
+    new: NodeOrDisk,
     args: DrainArgs,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let view = store.drain_view(old.clone()).await?;
     let what = format!(
         "{}; {new} takes over as many slots as it can",
-        text(&view, true)
+        describe_drain(&view, true)
     );
 
     let operation = Operation::Replace {
         old: old.clone(),
         new,
     };
-    empty(context, &store, (old, operation, None), args, what).await?;
+    run_drain(context, &store, old, operation, None, args, what).await?;
     store.close().await;
     Ok(())
 }
 
 /// Starts draining a node or disk, or attaches to the job `under_way`, and prints the progress. With
 /// `--dry-run`, only prints a preview.
-async fn empty(
+async fn run_drain(
     context: &Context,
     store: &Client,
-    (place, operation, under_way): (NodeOrDisk, Operation, Option<u64>),
+    place: NodeOrDisk,
+    operation: Operation,
+    under_way: Option<u64>,
     args: DrainArgs,
-    what: String,
+    preview: String,
 ) -> Result<(), Failure> {
     if args.consent.dry_run {
         // Print the numbers first, even if the operation would be rejected.
         let view = store.drain_view(place).await?;
-        context.format.print(&view, |_| what.clone())?;
+        context.format.print(&view, |_| preview.clone())?;
         if view.job.is_some() && matches!(operation, Operation::Drain(_)) {
             // The drain is already in progress, so the real command would attach to it.
             return Ok(());
         }
-        return consent::given(args.consent, store, &operation, &what)
+        return consent::should_proceed(args.consent, store, &operation, &preview)
             .await
             .map(|_| ());
     }
@@ -93,7 +98,7 @@ async fn empty(
     let number = match under_way {
         Some(number) => Some(number),
         None => {
-            consent::given(args.consent, store, &operation, &what).await?;
+            consent::should_proceed(args.consent, store, &operation, &preview).await?;
             store.operate(operation).await?
         }
     };
@@ -103,7 +108,9 @@ async fn empty(
     }
 
     let view = store.drain_view(place).await?;
-    context.format.print(&view, |view| text(view, false))
+    context
+        .format
+        .print(&view, |view| describe_drain(view, false))
 }
 
 pub(crate) async fn undrain(context: &Context, place: NodeOrDisk) -> Result<(), Failure> {
@@ -113,7 +120,7 @@ pub(crate) async fn undrain(context: &Context, place: NodeOrDisk) -> Result<(), 
     Ok(())
 }
 
-fn text(view: &DrainView, dry_run: bool) -> String {
+fn describe_drain(view: &DrainView, dry_run: bool) -> String {
     let DrainView {
         what,
         slots,

@@ -25,7 +25,7 @@ pub(crate) struct EventsArgs {
 }
 
 /// Number of events per request, which is the metadata nodes' limit.
-const PAGE: u32 = 1000;
+const PAGE_SIZE: u32 = 1000;
 /// Interval between polls for new events.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -36,18 +36,18 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
     let map = store.topology();
 
     let Some(first) = args.first else {
-        let Latest {
+        let LatestEvents {
             lines,
-            earlier,
+            has_earlier: earlier,
             next,
         } = latest(&store, limit).await?;
         if args.follow {
-            show(context, &store.topology(), &lines)?;
+            print_each(context, &store.topology(), &lines)?;
             return follow(context, &store, next).await;
         }
 
         store.close().await;
-        list(context, &map, &lines)?;
+        print_table(context, &map, &lines)?;
         if earlier {
             eprintln!(
                 "there are earlier events; raise --limit, or start from the oldest with --first 1"
@@ -65,7 +65,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
     let mut more = true;
     while more && lines.len() < limit {
         let page;
-        (page, more) = store.events(next, PAGE).await?;
+        (page, more) = store.events(next, PAGE_SIZE).await?;
         next = page.last().map_or(next, |e| e.number + 1);
         lines.extend(page);
     }
@@ -73,7 +73,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
 
     more |= lines.len() > limit;
     lines.truncate(limit);
-    list(context, &map, &lines)?;
+    print_table(context, &map, &lines)?;
     if let Some(last) = lines.last().filter(|_| more) {
         let next = last.number + 1;
         eprintln!("there are more events; continue with --first {next}, or raise --limit");
@@ -82,28 +82,28 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
 }
 
 /// The most recent events.
-pub(crate) struct Latest {
+pub(crate) struct LatestEvents {
     pub(crate) lines: Vec<Event>,
     /// Whether earlier events were left out.
-    earlier: bool,
+    has_earlier: bool,
     /// Number of the event that will follow the last one.
     next: u64,
 }
 
 /// Reads the whole event log, and returns its last `limit` events.
-pub(crate) async fn latest(store: &Client, most: usize) -> Result<Latest, ClientError> {
-    let mut latest = Latest {
+pub(crate) async fn latest(store: &Client, limit: usize) -> Result<LatestEvents, ClientError> {
+    let mut latest = LatestEvents {
         lines: Vec::new(),
-        earlier: false,
+        has_earlier: false,
         next: 1,
     };
     loop {
-        let (page, more) = store.events(latest.next, PAGE).await?;
+        let (page, more) = store.events(latest.next, PAGE_SIZE).await?;
         latest.next = page.last().map_or(latest.next, |e| e.number + 1);
         latest.lines.extend(page);
 
-        let surplus = latest.lines.len().saturating_sub(most);
-        latest.earlier |= surplus > 0;
+        let surplus = latest.lines.len().saturating_sub(limit);
+        latest.has_earlier |= surplus > 0;
         latest.lines.drain(..surplus);
         if !more {
             return Ok(latest);
@@ -114,8 +114,8 @@ pub(crate) async fn latest(store: &Client, most: usize) -> Result<Latest, Client
 /// Prints the events from number `next` onwards, then polls for new ones until stdout is closed.
 async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), Failure> {
     loop {
-        let (lines, more) = store.events(next, PAGE).await?;
-        show(context, &store.topology(), &lines)?;
+        let (lines, more) = store.events(next, PAGE_SIZE).await?;
+        print_each(context, &store.topology(), &lines)?;
         next = lines.last().map_or(next, |e| e.number + 1);
         if !more {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -123,7 +123,7 @@ async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), 
     }
 }
 
-fn list(context: &Context, map: &Topology, lines: &[Event]) -> Result<(), Failure> {
+fn print_table(context: &Context, map: &Topology, lines: &[Event]) -> Result<(), Failure> {
     let rows = |all: &&[Event]| {
         table(
             &["no", "time", "kind", "what"],
@@ -133,7 +133,7 @@ fn list(context: &Context, map: &Topology, lines: &[Event]) -> Result<(), Failur
     context.format.print(&lines, rows)
 }
 
-fn show(context: &Context, map: &Topology, lines: &[Event]) -> Result<(), Failure> {
+fn print_each(context: &Context, map: &Topology, lines: &[Event]) -> Result<(), Failure> {
     lines.iter().try_for_each(|event| match context.format {
         Format::Table => line(&row(map, event).join("  ")),
         format => format.print(event, |_| String::new()),

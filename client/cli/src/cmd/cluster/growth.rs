@@ -14,12 +14,12 @@ use crate::exit::Failure;
 use crate::output::{bytes, date, ratio, table};
 
 /// Number of most recent segments to measure.
-const SEGMENTS: u64 = 100;
-const PAGE: u32 = 1000;
+const MEASURED_SEGMENTS: u64 = 100;
+const PAGE_SIZE: u32 = 1000;
 /// Milliseconds per day.
-const DAY: u128 = 86_400_000;
+const DAY_MS: u128 = 86_400_000;
 /// Forecast horizon in days. Later dates are not reported.
-const HORIZON: u128 = 100 * 365;
+const HORIZON_DAYS: u128 = 100 * 365;
 
 /// Growth rate of a chain's archive.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -62,13 +62,13 @@ impl ChainCrossing {
         let present = u128::from(present_ppm.max(1));
 
         let left = (needed * u128::from(ratio_ppm) / present).saturating_sub(needed);
-        let ms = (left * DAY).checked_div(u128::from(per_day));
+        let ms = (left * DAY_MS).checked_div(u128::from(per_day));
         let reached = present_ppm >= ratio_ppm;
-        let in_sight = ms.filter(|ms| !reached && *ms < HORIZON * DAY);
+        let within_horizon = ms.filter(|ms| !reached && *ms < HORIZON_DAYS * DAY_MS);
         Self {
             ratio_ppm,
             reached,
-            at_ms: in_sight.map(|ms| now_ms + ms as u64),
+            at_ms: within_horizon.map(|ms| now_ms + ms as u64),
         }
     }
 }
@@ -91,10 +91,12 @@ impl ChainGrowth {
 
         let name = long_bucket(&chain.genesis().id()).map_err(Failure::usage)?;
         let height = chain.block(None).await?.height;
-        let from = Sequence(height.saturating_sub(SEGMENTS.saturating_mul(rule.blocks)));
+        let from = Sequence(height.saturating_sub(MEASURED_SEGMENTS.saturating_mul(rule.blocks)));
         let after = ArchiveName::before(Kind::Segment, from).map_err(Failure::usage)?;
         let prefix = Kind::Segment.prefix().to_string();
-        let (entries, _) = store.list(name.clone(), prefix, Some(after), PAGE).await?;
+        let (entries, _) = store
+            .list(name.clone(), prefix, Some(after), PAGE_SIZE)
+            .await?;
 
         let size = |entry: &wmall_proto::file::ObjectEntry| {
             let name: ArchiveName = entry.name.as_str().parse().ok()?;
@@ -111,7 +113,7 @@ impl ChainGrowth {
 
         // Measure the longest run of contiguous segments.
         let segments = (0..all.len())
-            .map(|at| run(&all[at..]))
+            .map(|at| contiguous_run(&all[at..]))
             .max_by_key(Vec::len)
             .unwrap_or_default();
         let Some(((last, _), (first, _))) = segments.first().zip(segments.last()) else {
@@ -126,9 +128,9 @@ impl ChainGrowth {
         ];
         let blocks = last - first + 1;
         let total = segments.iter().map(|(_, size)| size).sum::<u64>();
-        let day = |bytes: u64| {
+        let per_day = |bytes: u64| {
             let span = u128::from(times[1].saturating_sub(times[0]).max(1));
-            (u128::from(bytes) * DAY / span) as u64
+            (u128::from(bytes) * DAY_MS / span) as u64
         };
 
         let pool = store.bucket(name).await?.pool;
@@ -138,7 +140,7 @@ impl ChainGrowth {
             .pools
             .get(&pool)
             .map(|table| table.pool.scheme);
-        let bytes_per_day = day(total);
+        let bytes_per_day = per_day(total);
         let stored_per_day =
             scheme.map_or(bytes_per_day, |scheme| scheme.stored_bytes(bytes_per_day));
 
@@ -183,7 +185,7 @@ impl ChainGrowth {
 
 /// Returns the run of contiguous segments that starts at `all[0]` and goes back in height. Other entries are
 /// skipped, because a validator may have uploaded arbitrary names in between.
-fn run(all: &[(ArchiveName, u64)]) -> Vec<(ArchiveName, u64)> {
+fn contiguous_run(all: &[(ArchiveName, u64)]) -> Vec<(ArchiveName, u64)> {
     let mut run: Vec<(ArchiveName, u64)> = Vec::new();
     for (name, size) in all {
         if run
@@ -201,13 +203,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_chain_alone_fills_the_cluster_by_its_own_rate() {
+    fn crossing_time_follows_chain_growth_rate() {
         let capacity = CapacityReport {
             ratio_ppm: 750_000,
             needed_bytes: 750_000,
             ..CapacityReport::default()
         };
-        let day = DAY as u64;
+        let day = DAY_MS as u64;
         let at = |ratio, per_day| ChainCrossing::of(ratio, &capacity, per_day, 7).at_ms;
 
         assert_eq!(at(850_000, 10_000), Some(7 + 10 * day));

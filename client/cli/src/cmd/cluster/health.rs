@@ -92,14 +92,14 @@ pub(crate) async fn run(
 pub(super) fn all_findings(
     store: &Client,
     survey: &Survey,
-    answers: &[(Address, Result<StatusView, ChainError>)],
+    statuses: &[(Address, Result<StatusView, ChainError>)],
     others: Vec<Finding>,
 ) -> Vec<Finding> {
-    let mut findings = survey.findings(&[chain_health(answers), others].concat());
+    let mut findings = survey.findings(&[chain_health(statuses), others].concat());
 
     // Only validators know when deletion is safe again. If none are configured, the default advice explains
     // what to check.
-    if survey.status.deletion_held && harm_of_deletion(answers, store.topology().version).is_some()
+    if survey.status.deletion_held && harm_of_deletion(statuses, store.topology().version).is_some()
     {
         keep_deletion_held(&mut findings);
     }
@@ -168,10 +168,10 @@ pub(crate) async fn chain_network(context: &Context) -> NetworkStatus {
 /// store, or `None` if deletion is safe.
 pub(crate) async fn archive_at_risk(
     store: &Client,
-    answers: &[(Address, Result<StatusView, ChainError>)],
+    statuses: &[(Address, Result<StatusView, ChainError>)],
 ) -> Result<Option<String>, Failure> {
-    if !answers.is_empty() {
-        return Ok(harm_of_deletion(answers, store.topology().version));
+    if !statuses.is_empty() {
+        return Ok(harm_of_deletion(statuses, store.topology().version));
     }
     Ok(archive_bucket(store).await?.map(|bucket| {
         format!(

@@ -225,14 +225,14 @@ fn row(token: &TokenRecord) -> Vec<String> {
         token.id.to_string(),
         token.role.to_string(),
         or_dash(token.name.as_ref().map(ToString::to_string)),
-        words(&token.scopes),
+        describe_scopes(&token.scopes),
         time(token.expires_ms),
         or_dash(token.created_by.as_ref().map(|by| by.name.to_string())),
         or_dash(token.used.as_ref().map(|(name, _)| name.to_string())),
     ]
 }
 
-fn words(scopes: &[Scope]) -> String {
+fn describe_scopes(scopes: &[Scope]) -> String {
     let words: Vec<String> = scopes.iter().map(ToString::to_string).collect();
     if words.is_empty() {
         "-".into()
@@ -276,13 +276,13 @@ pub(crate) async fn user(context: &Context, command: UserCommand) -> Result<(), 
                 table(
                     &["user", "scopes"],
                     all.iter()
-                        .map(|u| vec![u.name.to_string(), words(&u.scopes)]),
+                        .map(|u| vec![u.name.to_string(), describe_scopes(&u.scopes)]),
                 )
             })
         }
         UserCommand::Set { name, scopes } => {
             let store = context.connect().await?;
-            let done = format!("scopes of {name}: {}", words(&scopes));
+            let done = format!("scopes of {name}: {}", describe_scopes(&scopes));
             store.set_scopes(User { name, scopes }).await?;
             store.close().await;
             context.confirm(done);

@@ -15,7 +15,7 @@ use crate::output::{printable, table};
 
 /// Fetches a report from the leader. Returns `None` if the cluster runs a release without this
 /// report.
-pub(super) async fn report<T: DeserializeOwned>(
+pub(super) async fn fetch_report<T: DeserializeOwned>(
     store: &Client,
     query: InsightQuery,
 ) -> Result<Option<T>, Failure> {
@@ -26,7 +26,7 @@ pub(super) async fn report<T: DeserializeOwned>(
     Ok(parsed.transpose().map_err(RpcError::internal)?)
 }
 
-async fn only_if<T: Default>(
+async fn call_if_supported<T: Default>(
     is_supported: bool,
     call: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, Failure> {
@@ -42,11 +42,11 @@ pub(super) async fn survey(store: &Client) -> Result<Survey, Failure> {
     let status = store.status().await?;
     let level = status.feature_level;
     let (gateways, network, upkeep, is_access_held, work) = tokio::try_join!(
-        only_if(level >= GATEWAYS, Box::pin(store.gateways())),
-        only_if(level >= WIDE_AREA, Box::pin(store.network())),
-        only_if(level >= LIFECYCLE, Box::pin(store.upkeep())),
-        only_if(level >= GUARDED_RESTORES, Box::pin(store.is_access_held())),
-        Box::pin(report(store, InsightQuery::Work)),
+        call_if_supported(level >= GATEWAYS, Box::pin(store.gateways())),
+        call_if_supported(level >= WIDE_AREA, Box::pin(store.network())),
+        call_if_supported(level >= LIFECYCLE, Box::pin(store.upkeep())),
+        call_if_supported(level >= GUARDED_RESTORES, Box::pin(store.is_access_held())),
+        Box::pin(fetch_report(store, InsightQuery::Work)),
     )?;
 
     Ok(Survey {

@@ -79,19 +79,19 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
         JobCommand::Cancel { number } => change(number, JobChange::Cancel).await?,
     };
 
-    let job = explained(&store, job).await;
+    let job = job_progress(&store, job).await;
     store.close().await;
     context.format.print(&job, describe)
 }
 
 /// Returns a job's progress. If the leader responds, this includes the reason why a stalled job is
 /// not advancing.
-pub(crate) async fn explained(store: &Client, view: JobView) -> JobProgress {
+pub(crate) async fn job_progress(store: &Client, view: JobView) -> JobProgress {
     JobProgress::of(view, &survey(store).await.unwrap_or_default())
 }
 
 async fn progress_and_state(store: &Client, view: JobView) -> String {
-    let job = explained(store, view).await;
+    let job = job_progress(store, view).await;
     format!("{}; {}", progress(&job.view), printable(&job.state()))
 }
 
@@ -103,8 +103,8 @@ pub(crate) async fn wait_for_job(
     number: u64,
     limit: Duration,
 ) -> Result<JobView, Failure> {
-    let begun = Instant::now();
-    let mut told = begun;
+    let started = Instant::now();
+    let mut last_report = started;
     loop {
         let view = store.job(number).await?;
         match view.job.state {
@@ -118,17 +118,17 @@ pub(crate) async fn wait_for_job(
             JobState::Running | JobState::Paused => {}
         }
 
-        if begun.elapsed() >= limit {
+        if started.elapsed() >= limit {
             let reason = format!(
                 "timed out waiting for job {number}: {}",
                 progress_and_state(store, view).await
             );
-            return Err(Failure::goes_on(reason)
+            return Err(Failure::still_running(reason)
                 .hint(format!("keep waiting with `wmall job watch {number}`")));
         }
 
-        if told.elapsed() >= PROGRESS_INTERVAL && !context.quiet {
-            told = Instant::now();
+        if last_report.elapsed() >= PROGRESS_INTERVAL && !context.quiet {
+            last_report = Instant::now();
             eprintln!("job {number}: {}", progress_and_state(store, view).await);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -137,9 +137,9 @@ pub(crate) async fn wait_for_job(
 
 fn progress(view: &JobView) -> String {
     let left = view.slots_left + view.leaving;
-    let eta = view
-        .eta_ms
-        .map_or_else(String::new, |ms| format!(", about {} left", span(ms)));
+    let eta = view.eta_ms.map_or_else(String::new, |ms| {
+        format!(", about {} left", format_duration_ms(ms))
+    });
     let permille = view.permille();
     let unit = if view.job.kind == JobKind::Move {
         "objects"
@@ -155,7 +155,7 @@ fn progress(view: &JobView) -> String {
     )
 }
 
-fn span(ms: u64) -> String {
+fn format_duration_ms(ms: u64) -> String {
     humantime::format_duration(Duration::from_secs(ms.div_ceil(1000))).to_string()
 }
 
@@ -169,7 +169,7 @@ fn list(jobs: &[JobProgress]) -> String {
             v.job.what.clone(),
             printable(&job.state()),
             format!("{}.{}%", permille / 10, permille % 10),
-            v.eta_ms.map_or_else(|| "-".into(), span),
+            v.eta_ms.map_or_else(|| "-".into(), format_duration_ms),
             time(v.job.created_ms),
         ]
     };

@@ -55,7 +55,8 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
             let change = LayoutChange::Apply { version: draft };
             let what = describe(&store.layout().await?);
             let given =
-                consent::given(consent, &store, &Operation::Layout(change.clone()), &what).await?;
+                consent::should_proceed(consent, &store, &Operation::Layout(change.clone()), &what)
+                    .await?;
             given.then_some(change)
         }
         LayoutCommand::Revert => Some(LayoutChange::Revert),
@@ -70,8 +71,8 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
 }
 
 /// Formats a current value, followed by the value that the node has requested if that awaits approval.
-fn asked(there: String, waits: Option<&impl std::fmt::Display>) -> String {
-    waits.map_or_else(
+fn with_requested(there: String, requested: Option<&impl std::fmt::Display>) -> String {
+    requested.map_or_else(
         || there.clone(),
         |asked| format!("{there} (requested: {asked})"),
     )
@@ -89,11 +90,11 @@ fn describe(view: &LayoutView) -> String {
     let disk = |d: &LayoutDisk| {
         vec![
             format!("{}/{}", d.node, d.name),
-            asked(
+            with_requested(
                 change(d.zone.to_string(), d.draft_zone.to_string()),
                 d.waiting_zone.as_ref(),
             ),
-            asked(
+            with_requested(
                 change(d.weight.to_string(), d.draft_weight.to_string()),
                 d.waiting_weight.as_ref(),
             ),
@@ -114,8 +115,8 @@ fn describe(view: &LayoutView) -> String {
     ];
     let disks = table(&columns, view.disks.iter().map(disk));
 
-    let zone = |(zone, comes, goes): &(wmall_proto::ZoneName, u64, u64)| {
-        vec![zone.to_string(), bytes(*comes), bytes(*goes)]
+    let zone = |(zone, incoming, outgoing): &(wmall_proto::ZoneName, u64, u64)| {
+        vec![zone.to_string(), bytes(*incoming), bytes(*outgoing)]
     };
     let zones = table(
         &["zone", "incoming", "outgoing"],
@@ -145,11 +146,11 @@ fn describe(view: &LayoutView) -> String {
         ),
     };
 
-    let waits = |d: &&LayoutDisk| d.waiting_zone.is_some() || d.waiting_weight.is_some();
+    let awaits_approval = |d: &&LayoutDisk| d.waiting_zone.is_some() || d.waiting_weight.is_some();
     let mut nodes: Vec<&str> = view
         .disks
         .iter()
-        .filter(waits)
+        .filter(awaits_approval)
         .map(|d| d.node.as_str())
         .collect();
     nodes.dedup();

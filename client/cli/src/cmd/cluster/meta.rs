@@ -9,10 +9,10 @@ use wmall_runtime::{OutFile, ScratchFolder};
 
 use super::health::{archive_at_risk, validator_statuses};
 use super::recover::RecoverArgs;
-use super::restored::{Restored, WARNING};
+use super::restored::{RESTORE_WARNING, Restored};
 use crate::cmd::context::Context;
 use crate::cmd::nodes::node_config;
-use crate::cmd::render::describe;
+use crate::cmd::render::describe_snapshot;
 use crate::exit::Failure;
 use crate::output::{bytes, table, time};
 
@@ -156,7 +156,8 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
                 &file,
                 backup.as_deref(),
                 &data,
-                (map_of.as_ref(), without_silent),
+                map_of.as_ref(),
+                without_silent,
             )
             .await
         }
@@ -208,7 +209,7 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
                 e => Failure::local(format!("{} is not a valid snapshot", file.display()), &e),
             };
             let summary = verify_snapshot(&file).map_err(failed)?;
-            context.format.print(&summary, describe)?;
+            context.format.print(&summary, describe_snapshot)?;
 
             match summary.audit.troubles.len() {
                 0 => Ok(()),
@@ -236,12 +237,12 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
                 format!(
                     "{}\n{}{} is ready; once all members are restored, start them and check your data; deletion \
                      stays suspended, and `wmall health` lists what to check before you allow it again",
-                    describe(summary),
+                    describe_snapshot(summary),
                     if config.raw.members.len() > 1 { &others } else { "" },
                     config.raw.name
                 )
             })?;
-            eprintln!("{WARNING}");
+            eprintln!("{RESTORE_WARNING}");
             Ok(())
         }
         SnapshotCommand::Ls => {
@@ -292,7 +293,7 @@ async fn save(
     let bad = |e| Failure::local("the downloaded snapshot is invalid", &e);
     let summary = verify_snapshot(&staged).map_err(bad)?;
     out.publish_staged(&scratch).map_err(failed)?;
-    context.format.print(&summary, describe)
+    context.format.print(&summary, describe_snapshot)
 }
 
 /// Rebuilds a snapshot from the data nodes. No metadata node is contacted: the client configuration only
@@ -302,7 +303,8 @@ async fn rebuild(
     file: &Path,
     backup: Option<&Path>,
     data: &[MetadataAddress],
-    (map_of, without_silent): (Option<&NodeName>, bool),
+    map_of: Option<&NodeName>,
+    without_silent: bool,
 ) -> Result<(), Failure> {
     if backup
         .and_then(|backup| backup.canonicalize().ok())

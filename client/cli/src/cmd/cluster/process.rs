@@ -10,45 +10,45 @@ use wmall_client::{ChainClient, ChainError, Client, harm_of_stop};
 use wmall_proto::{Address, NodeName, RpcError};
 
 use crate::cmd::context::Context;
-use crate::cmd::render::grades;
+use crate::cmd::render::format_grades;
 use crate::exit::Failure;
 
 /// Timeout for refreshing the cluster map from the leader when a name is not in the cached map.
-const LEADER_LIMIT: Duration = Duration::from_secs(2);
+const MAP_REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The configured validators and their status responses.
 struct Validators {
     client: ChainClient,
-    answers: Vec<(Address, Result<StatusView, ChainError>)>,
+    statuses: Vec<(Address, Result<StatusView, ChainError>)>,
 }
 
 impl Validators {
     /// Queries the status of every configured validator. Reports `name` as not found if no chain is
     /// configured.
-    async fn ask(context: &Context, name: &NodeName) -> Result<Self, Failure> {
+    async fn query(context: &Context, name: &NodeName) -> Result<Self, Failure> {
         let chain = context
             .client_config()?
             .chain
-            .ok_or_else(|| unknown(name))?;
+            .ok_or_else(|| node_not_found(name))?;
         let client = ChainClient::new(&chain, context.chain_timeout())?;
         Ok(Self {
-            answers: client.statuses().await,
+            statuses: client.statuses().await,
             client,
         })
     }
 
     fn address_of(&self, name: &NodeName) -> Result<&Address, RpcError> {
         let found = self
-            .answers
+            .statuses
             .iter()
             .find(|(_, status)| status.as_ref().is_ok_and(|s| s.name == name.as_str()));
         found
             .map(|(address, _)| address)
-            .ok_or_else(|| unknown(name))
+            .ok_or_else(|| node_not_found(name))
     }
 }
 
-fn unknown(name: &NodeName) -> RpcError {
+fn node_not_found(name: &NodeName) -> RpcError {
     RpcError::not_found(format!("node or running validator named {name}"))
         .hint("`wmall status` lists the nodes, gateways and validators; list a follower in `[chain] validators` too. \
          A client or a mirror may stop at any time")
@@ -68,13 +68,13 @@ pub(crate) async fn set(
     if !is_in_map(&store, &name) {
         // The node may have just joined. Errors are ignored, because changing a validator's settings must
         // work without a metadata leader.
-        let _ = tokio::time::timeout(LEADER_LIMIT, store.current_topology()).await;
+        let _ = tokio::time::timeout(MAP_REFRESH_TIMEOUT, store.current_topology()).await;
     }
 
     let validators = if is_in_map(&store, &name) {
         None
     } else {
-        Some(Validators::ask(context, &name).await?)
+        Some(Validators::query(context, &name).await?)
     };
 
     for (key, value) in &settings {
@@ -98,10 +98,10 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     // Get the current map from the leader: a lagging member may not know a node that has just joined.
     store.current_topology().await?;
     let gateways = store.traffic().await?;
-    let is_of_store = |name: &NodeName| {
+    let is_store_process = |name: &NodeName| {
         is_in_map(&store, name) || gateways.iter().any(|gateway| gateway.name == *name)
     };
-    let (nodes, others): (Vec<_>, Vec<_>) = names.into_iter().partition(is_of_store);
+    let (nodes, others): (Vec<_>, Vec<_>) = names.into_iter().partition(is_store_process);
 
     let view = store.stop_view(nodes).await;
     store.close().await;
@@ -109,8 +109,8 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     check_quorum_without(context, &others).await?;
 
     context.format.print(&view, |view| {
-        let now = grades(&view.now);
-        let without = grades(&view.without);
+        let now = format_grades(&view.now);
+        let without = format_grades(&view.without);
         let chain = if others.is_empty() {
             ""
         } else {
@@ -135,7 +135,7 @@ async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(
         return Ok(());
     };
 
-    let validators = Validators::ask(context, first).await?;
+    let validators = Validators::query(context, first).await?;
     names
         .iter()
         .try_for_each(|name| validators.address_of(name).map(drop))?;
@@ -148,6 +148,6 @@ async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(
     }
 
     let hint = "wait until the other validators are active (`wmall chain status`), or stop fewer at a time";
-    harm_of_stop(&validators.answers, &names)
+    harm_of_stop(&validators.statuses, &names)
         .map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
 }

@@ -9,7 +9,7 @@ use wmall_metadata_node::{Recovered, Standing, Survivor};
 use crate::cmd::consent;
 use crate::cmd::context::Context;
 use crate::cmd::nodes::node_config;
-use crate::cmd::render::describe;
+use crate::cmd::render::describe_snapshot;
 use crate::exit::Failure;
 
 #[derive(Debug, clap::Args)]
@@ -30,10 +30,10 @@ pub(crate) struct RecoverArgs {
 pub(crate) async fn save(context: &Context, file: &Path) -> Result<(), Failure> {
     let survivor = Survivor::open(&node_config::metadata_node(context.role_config()?)?).await?;
     if !context.quiet && survivor.standing().past_applied > 0 {
-        eprintln!("{}", uncertain(survivor.standing()));
+        eprintln!("{}", describe_unapplied(survivor.standing()));
     }
     let summary = survivor.save(file).await?;
-    context.format.print(&summary, describe)
+    context.format.print(&summary, describe_snapshot)
 }
 
 pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(), Failure> {
@@ -47,12 +47,12 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
     let survivor = Survivor::open(&node_config::metadata_node(path)?).await?;
     survivor.may_recover()?;
 
-    let what = losses(survivor.standing());
+    let what = describe_losses(survivor.standing());
     if args.dry_run {
         return context.format.print(survivor.standing(), |_| what);
     }
 
-    consent::explicit(
+    consent::require_confirmation(
         args.yes,
         &what,
         "add --yes to proceed, or --dry-run to review what would be lost",
@@ -61,12 +61,16 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
 
     let recovered = survivor.recover().await?;
     context.format.print(&recovered, |r| {
-        format!("{}\n\n{}", describe(&r.snapshot), steps(path, r))
+        format!(
+            "{}\n\n{}",
+            describe_snapshot(&r.snapshot),
+            describe_next_steps(path, r)
+        )
     })
 }
 
 /// Describes where the member's log ends, and what a recovery would lose.
-fn losses(standing: &Standing) -> String {
+fn describe_losses(standing: &Standing) -> String {
     let Standing {
         member,
         id,
@@ -94,12 +98,12 @@ fn losses(standing: &Standing) -> String {
          that the other members acknowledged would be lost permanently.{elections}\nIf another member has \
          survived too, recover from the one whose last entry has the higher term, then the higher \
          index.\nThe other members must never be started with their old data directories again.",
-        uncertain(standing),
+        describe_unapplied(standing),
         names.collect::<Vec<_>>().join(", ")
     )
 }
 
-fn uncertain(standing: &Standing) -> String {
+fn describe_unapplied(standing: &Standing) -> String {
     let Standing {
         applied,
         past_applied,
@@ -112,7 +116,7 @@ fn uncertain(standing: &Standing) -> String {
 }
 
 /// Lists the steps that the operator must take after a recovery.
-fn steps(config: &Path, recovered: &Recovered) -> String {
+fn describe_next_steps(config: &Path, recovered: &Recovered) -> String {
     let Recovered {
         standing,
         address,

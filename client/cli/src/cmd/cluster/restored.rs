@@ -17,7 +17,7 @@ use crate::cmd::render::{describe_effect, show_versioning};
 use crate::exit::Failure;
 use crate::output::{table, time};
 
-pub(super) const WARNING: &str = "warning: scopes, access keys, public buckets, rights, retention, locks, lifecycle rules, jobs and, below feature level 7, \
+pub(super) const RESTORE_WARNING: &str = "warning: scopes, access keys, public buckets, rights, retention, locks, lifecycle rules, jobs and, below feature level 7, \
     revocations are as in the snapshot; review them with `wmall meta review`, and repeat later changes";
 
 /// A snapshot that was restored.
@@ -41,15 +41,15 @@ pub(crate) struct Reviewed {
 }
 
 /// Collects the settings that an operator must check after a restore.
-struct Review<'a> {
+struct RestoreReview<'a> {
     store: &'a Client,
-    level: u32,
-    all: Vec<Reviewed>,
+    feature_level: u32,
+    items: Vec<Reviewed>,
 }
 
-impl Review<'_> {
+impl RestoreReview<'_> {
     fn add(&mut self, kind: &'static str, name: impl ToString, state: impl ToString) {
-        self.all.push(Reviewed {
+        self.items.push(Reviewed {
             kind,
             name: name.to_string(),
             state: state.to_string(),
@@ -66,7 +66,7 @@ impl Review<'_> {
             self.add("user", user.name, join(&user.scopes));
         }
 
-        if self.level >= GATEWAYS {
+        if self.feature_level >= GATEWAYS {
             for key in self.store.keys().await? {
                 self.add(
                     "access key",
@@ -76,7 +76,7 @@ impl Review<'_> {
             }
         }
 
-        if self.level >= GRANTS && self.store.enforcement().await? == Enforcement::Off {
+        if self.feature_level >= GRANTS && self.store.enforcement().await? == Enforcement::Off {
             self.add(
                 "read grants",
                 "*",
@@ -88,7 +88,8 @@ impl Review<'_> {
 
     async fn add_access(&mut self, bucket: &Bucket) -> Result<(), Failure> {
         let name = &bucket.name;
-        let is_public = self.level >= GATEWAYS && self.store.is_public(name.clone()).await?;
+        let is_public =
+            self.feature_level >= GATEWAYS && self.store.is_public(name.clone()).await?;
         let access = if is_public { "PUBLIC" } else { "private" };
         let retention = match bucket.rules.retention_ms {
             0 => "none".into(),
@@ -149,7 +150,7 @@ impl Review<'_> {
             );
         }
 
-        if self.level >= GATEWAYS {
+        if self.feature_level >= GATEWAYS {
             let (uploads, more) = self
                 .store
                 .multiparts(name.clone(), String::new(), None)
@@ -175,7 +176,7 @@ impl Review<'_> {
             );
         }
 
-        if self.level >= LIFECYCLE {
+        if self.feature_level >= LIFECYCLE {
             for rule in self.store.lifecycle(name.clone()).await? {
                 let plan = self.store.plan_rule(name, &rule).await?;
                 self.add(
@@ -225,10 +226,10 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
     let store = context.connect().await?;
     let level = store.status().await?.feature_level;
 
-    let mut review = Review {
+    let mut review = RestoreReview {
         store: &store,
-        level,
-        all: Vec::new(),
+        feature_level: level,
+        items: Vec::new(),
     };
     review.add_principals().await?;
     for bucket in store.buckets().await? {
@@ -237,7 +238,7 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
     }
     review.add_background_work().await?;
 
-    let all = review.all;
+    let all = review.items;
     context.format.print(&all, |all| {
         table(
             &["kind", "name", "state"],

@@ -9,7 +9,7 @@ use wmall_proto::insight::InsightQuery;
 use wmall_proto::{ErrorCode, NodeName, RpcError, ZoneName};
 use wmall_runtime::human::parse_bytes;
 
-use super::insight::report;
+use super::insight::fetch_report;
 use crate::exit::Failure;
 
 #[derive(Debug, Default, PartialEq, Args)]
@@ -84,7 +84,7 @@ impl ScenarioArgs {
         };
 
         let query = InsightQuery::Plan(serde_json::json!(scenario).to_string());
-        if let Some(outcome) = report(store, query).await? {
+        if let Some(outcome) = fetch_report(store, query).await? {
             return Ok(outcome);
         }
 

@@ -14,7 +14,7 @@ use wmall_runtime::live::BY_HAND;
 use super::health::{all_findings, validator_statuses};
 use super::insight::{describe_tables, describe_trees, survey};
 use crate::cmd::context::Context;
-use crate::cmd::render::nodes;
+use crate::cmd::render::node_table;
 use crate::exit::Failure;
 use crate::format::Format;
 use crate::output::{bytes, printable, table};
@@ -93,17 +93,17 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
     })
 }
 
-type Validators = [(Address, Result<StatusView, ChainError>)];
+type ValidatorStatuses = [(Address, Result<StatusView, ChainError>)];
 
 /// Returns the reason why the configured chain is halted, or `None` if no halt is detected.
-fn chain_halt(statuses: &Validators) -> Option<String> {
+fn chain_halt(statuses: &ValidatorStatuses) -> Option<String> {
     if !statuses.is_empty() && statuses.iter().all(|(_, status)| status.is_err()) {
         return Some("The chain may be halted: no validator responds".into());
     }
     wmall_client::halt_of(statuses).map(|why| format!("The chain is halted: {why}"))
 }
 
-fn validator_table(statuses: &Validators) -> Table {
+fn validator_table(statuses: &ValidatorStatuses) -> Table {
     let rows = statuses.iter().map(|(address, status)| match status {
         Ok(status) => vec![
             printable(&status.name),
@@ -232,6 +232,6 @@ format!("traffic   {read}/s read, {written}/s written, {repaired}/s repaired, {s
             &["metadata node", "address", "role", "log", "heard"],
             members
         ),
-        nodes(&status.nodes)
+        node_table(&status.nodes)
     )
 }

@@ -29,7 +29,7 @@ pub(crate) enum SupportCommand {
 }
 
 /// Number of recent events included in a bundle.
-const EVENTS: usize = 1000;
+const MAX_EVENTS: usize = 1000;
 
 /// A support bundle that is being assembled in memory.
 struct Bundle {
@@ -52,7 +52,7 @@ impl Bundle {
     }
 
     /// Adds the settings, metrics and log of a process, or records why they are missing.
-    fn report<E: std::fmt::Display>(
+    fn add_report<E: std::fmt::Display>(
         &mut self,
         process: &str,
         parts: Result<[String; 3], E>,
@@ -73,12 +73,12 @@ impl Bundle {
     }
 
     /// Adds a response as JSON, or records why it is missing.
-    fn answer<T: Serialize, E: std::fmt::Display>(
+    fn add_json<T: Serialize, E: std::fmt::Display>(
         &mut self,
         name: &str,
-        answer: Result<T, E>,
+        response: Result<T, E>,
     ) -> Result<(), Failure> {
-        match answer {
+        match response {
             Ok(value) => {
                 let text = serde_json::to_vec_pretty(&value);
                 self.add(name, &text.map_err(|e| Failure::local(name, &e))?)
@@ -102,18 +102,18 @@ pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure
 
     let (status, events, jobs, layout) = tokio::join!(
         store.status(),
-        latest(&store, EVENTS),
+        latest(&store, MAX_EVENTS),
         store.jobs(),
         store.layout()
     );
-    bundle.answer("health.json", status.as_ref().map(health))?;
-    bundle.answer("status.json", status)?;
-    bundle.answer("events.json", events.map(|latest| latest.lines))?;
-    bundle.answer("jobs.json", jobs)?;
-    bundle.answer("layout.json", layout)?;
+    bundle.add_json("health.json", status.as_ref().map(health))?;
+    bundle.add_json("status.json", status)?;
+    bundle.add_json("events.json", events.map(|latest| latest.lines))?;
+    bundle.add_json("jobs.json", jobs)?;
+    bundle.add_json("layout.json", layout)?;
 
     for (node, report) in store.reports(|_| true).await {
-        bundle.report(
+        bundle.add_report(
             &node,
             report.map(|report| [report.settings, report.metrics, report.log]),
         )?;
@@ -123,14 +123,14 @@ pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure
     if let Some(chain) = context.client_config()?.chain {
         let chain = ChainClient::new(&chain, context.chain_timeout())?;
         let (statuses, reports) = tokio::join!(chain.statuses(), chain.reports());
-        let named =
+        let entry_name =
             |validator: &Address| format!("validators/{}", validator.to_string().replace(':', "-"));
         for (validator, status) in statuses {
-            bundle.answer(&format!("{}.json", named(&validator)), status)?;
+            bundle.add_json(&format!("{}.json", entry_name(&validator)), status)?;
         }
         for (validator, report) in reports {
             let parts = report.map(|report| [report.settings, report.metrics, report.log]);
-            bundle.report(&named(&validator), parts)?;
+            bundle.add_report(&entry_name(&validator), parts)?;
         }
     }
 

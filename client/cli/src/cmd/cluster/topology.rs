@@ -17,7 +17,7 @@ use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
 use crate::cmd::equity::storage::{self, RewardCommand};
 use crate::cmd::parse::{parse_duration, parse_setting};
-use crate::cmd::render::{disks, fetch_status, grades, nodes, now_and_without};
+use crate::cmd::render::{disk_table, fetch_status, format_grades, format_grades_view, node_table};
 use crate::exit::Failure;
 use crate::output::table;
 
@@ -223,7 +223,7 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
         }
         NodeCommand::Ls => context
             .format
-            .print(&fetch_status(context).await?.nodes, |all| nodes(all)),
+            .print(&fetch_status(context).await?.nodes, |all| node_table(all)),
         NodeCommand::OkToStop { names } => process::ok_to_stop(context, names).await,
         NodeCommand::Show { name } => {
             let store = context.connect().await?;
@@ -239,9 +239,9 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
                 let node = std::slice::from_ref(&shown.place);
                 format!(
                     "{}\n\n{}\n\n{}",
-                    nodes(node),
-                    disks(node),
-                    now_and_without(&shown.grades)
+                    node_table(node),
+                    disk_table(node),
+                    format_grades_view(&shown.grades)
                 )
             })
         }
@@ -257,7 +257,9 @@ async fn operate(
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let given = match &what {
-        Some((consent, what)) => consent::given(*consent, &store, &operation, what).await?,
+        Some((consent, what)) => {
+            consent::should_proceed(*consent, &store, &operation, what).await?
+        }
         None => true,
     };
 
@@ -280,18 +282,21 @@ pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), 
     match command {
         DiskCommand::Ls => context
             .format
-            .print(&fetch_status(context).await?.nodes, |all| disks(all)),
+            .print(&fetch_status(context).await?.nodes, |all| disk_table(all)),
         DiskCommand::Show { disk } => {
             let store = context.connect().await?;
             let mut status = store.status().await?;
             status.nodes.retain(|n| n.name == disk.node);
 
-            let is_it = |d: &DiskStatus| {
+            let is_requested = |d: &DiskStatus| {
                 disk.disk
                     .as_ref()
                     .is_some_and(|name| d.name == name.as_str())
             };
-            status.nodes.iter_mut().for_each(|n| n.disks.retain(&is_it));
+            status
+                .nodes
+                .iter_mut()
+                .for_each(|n| n.disks.retain(&is_requested));
             let found = status.nodes.into_iter().find(|n| !n.disks.is_empty());
             let missing = || RpcError::not_found(format!("disk {disk}")).hint("`wmall disk ls`");
             let place = found.ok_or_else(missing)?;
@@ -302,16 +307,14 @@ pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), 
             context.format.print(&Graded { place, grades }, |shown| {
                 format!(
                     "{}\n\n{}",
-                    disks(std::slice::from_ref(&shown.place)),
-                    now_and_without(&shown.grades)
+                    disk_table(std::slice::from_ref(&shown.place)),
+                    format_grades_view(&shown.grades)
                 )
             })
         }
         DiskCommand::Drain { disk, args } => drain::drain(context, disk, args).await,
         DiskCommand::Undrain { disk } => drain::undrain(context, disk).await,
-        DiskCommand::Replace { old, with, args } => {
-            drain::replace(context, (old, with), args).await
-        }
+        DiskCommand::Replace { old, with, args } => drain::replace(context, old, with, args).await,
         DiskCommand::Release { disk } => operate(context, Operation::Release(disk), None).await,
         DiskCommand::Rm { disk, consent } => {
             let what = format!(
@@ -341,16 +344,16 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
 
     let topology = store.current_topology().await?;
     let missing = || RpcError::not_found(format!("pool named {name}")).hint("`wmall pool ls`");
-    let table_of = topology
+    let pool_table = topology
         .pools
         .values()
         .find(|t| t.pool.name == name)
         .ok_or_else(missing)?;
-    let pool = table_of.pool.id;
-    let beyond =
+    let pool = pool_table.pool.id;
+    let no_such_group =
         || RpcError::not_found(format!("placement group of pool {name}")).hint("`wmall pg ls`");
-    if wanted.is_some_and(|n| n as usize >= table_of.rows.len()) {
-        return Err(beyond().into());
+    if wanted.is_some_and(|n| n as usize >= pool_table.rows.len()) {
+        return Err(no_such_group().into());
     }
 
     let graded = match wanted {
@@ -363,7 +366,7 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
     store.close().await;
 
     let group = |(number, grades): (u32, GradesView)| {
-        let row = table_of.rows.get(number as usize)?.clone();
+        let row = pool_table.rows.get(number as usize)?.clone();
         (all || grades.now.worst() > Grade::Stable).then_some(Group {
             pool,
             number,
@@ -387,8 +390,8 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
                 g.row.slots.iter().map(place).collect::<Vec<_>>().join(" "),
                 moving.to_string(),
                 dirty.to_string(),
-                grades(&g.grades.now),
-                grades(&g.grades.without),
+                format_grades(&g.grades.now),
+                format_grades(&g.grades.without),
             ]
         };
 

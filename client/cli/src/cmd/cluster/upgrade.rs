@@ -193,14 +193,14 @@ impl Releases {
                 )
             }
             Some(known) if known > level => {
-                let brings: Vec<_> = LEVELS
+                let new_features: Vec<_> = LEVELS
                     .iter()
                     .filter(|(l, _)| (level + 1..=known).contains(l))
                     .map(|(_, what)| *what)
                     .collect();
                 format!(
                     "every process supports level {known}: `wmall upgrade finalize` enables {}",
-                    brings.join("; ")
+                    new_features.join("; ")
                 )
             }
             Some(_) => "there is no upgrade to finalize".into(),
@@ -221,7 +221,7 @@ async fn status(context: &Context, store: &Client) -> Result<(), Failure> {
 /// A precondition for a rolling upgrade, and whether it is met.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Condition")]
-pub(crate) struct Check {
+pub(crate) struct PreflightCheck {
     what: &'static str,
     /// Why the condition is not met; null if it is met.
     problem: Option<String>,
@@ -234,14 +234,14 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
     let mut checks = evaluate(&status, validators(context).await?);
     if let Some(why) = unchecked_validators(context, store).await? {
         checks.retain(|check| check.what != VALIDATORS_READY);
-        checks.push(Check {
+        checks.push(PreflightCheck {
             what: VALIDATORS_READY,
             problem: Some(why),
             is_needed: false,
         });
     }
 
-    let mut needed = Vec::new();
+    let mut stop_problems = Vec::new();
     for node in status
         .nodes
         .iter()
@@ -251,20 +251,20 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
             .stop_view(vec![NodeName::clone(&node.name)])
             .await?
             .harm();
-        needed.extend(harm.map(|harm| format!("without {}, {harm}", node.name)));
+        stop_problems.extend(harm.map(|harm| format!("without {}, {harm}", node.name)));
     }
-    let problem = (!needed.is_empty()).then(|| needed.join("; "));
-    checks.push(Check {
+    let problem = (!stop_problems.is_empty()).then(|| stop_problems.join("; "));
+    checks.push(PreflightCheck {
         what: "any one data node can be stopped",
         problem,
         is_needed: true,
     });
 
     context.format.print(&checks, |checks| {
-        let row = |check: &Check| {
+        let row = |check: &PreflightCheck| {
             let verdict = match check {
-                Check { problem: None, .. } => "ok",
-                Check {
+                PreflightCheck { problem: None, .. } => "ok",
+                PreflightCheck {
                     is_needed: true, ..
                 } => "no",
                 _ => "note",
@@ -289,9 +289,9 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
 }
 
 /// Evaluates the preconditions that can be decided from the cluster status and the validators' releases.
-fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
-    let named = |names: Vec<String>| (!names.is_empty()).then(|| names.join(", "));
-    let away = status
+fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<PreflightCheck> {
+    let join_names = |names: Vec<String>| (!names.is_empty()).then(|| names.join(", "));
+    let silent = status
         .members
         .iter()
         .filter(|m| m.silent_ms > MEMBER_SILENT_MS);
@@ -315,7 +315,7 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
         .filter_map(|member| member.backup.as_ref())
         .collect();
     let has_backups = !backups.is_empty();
-    let is_young = backups
+    let has_recent_backup = backups
         .iter()
         .any(|backup| backup.age_ms <= backup.every_ms && backup.failed.is_none());
 
@@ -325,7 +325,7 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
         .known_by_all
         .is_some_and(|known| known > status.feature_level);
 
-    let check = |what, problem| Check {
+    let check = |what, problem| PreflightCheck {
         what,
         problem,
         is_needed: true,
@@ -333,17 +333,17 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
     vec![
         check(
             "every metadata node responds",
-            named(away.map(|m| m.name.clone()).collect()),
+            join_names(silent.map(|m| m.name.clone()).collect()),
         ),
         check(
             "every metadata node is caught up with the log",
-            named(behind.map(|m| m.name.clone()).collect()),
+            join_names(behind.map(|m| m.name.clone()).collect()),
         ),
         check(
             "every data node responds",
-            named(down.map(|n| n.name.to_string()).collect()),
+            join_names(down.map(|n| n.name.to_string()).collect()),
         ),
-        check(VALIDATORS_READY, named(lagging)),
+        check(VALIDATORS_READY, join_names(lagging)),
         check(
             "every chunk has all its pieces",
             (incomplete > 0).then(|| format!("{incomplete} chunks are missing pieces")),
@@ -352,11 +352,12 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
             "no data is being moved",
             (moving > 0).then(|| format!("{moving} slots are moving or waiting to move")),
         ),
-        Check {
+        PreflightCheck {
             is_needed: has_backups,
             ..check(
                 "there is a recent backup of the metadata",
-                (!is_young).then(|| "create one with `wmall meta snapshot save FILE`".into()),
+                (!has_recent_backup)
+                    .then(|| "create one with `wmall meta snapshot save FILE`".into()),
             )
         },
         check(
@@ -415,7 +416,7 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
     );
 
     let operation = Operation::RaiseFeatureLevel(level);
-    if consent::given(consent, store, &operation, &what).await? {
+    if consent::should_proceed(consent, store, &operation, &what).await? {
         store.operate(operation).await?;
         line(&format!("the cluster is at feature level {level}"))?;
     }
@@ -427,7 +428,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_status_says_what_finalize_brings_and_which_release_is_unknown() {
+    fn status_describes_next_upgrade_step() {
         let process = |level: Option<u32>| Process {
             name: "p".into(),
             role: "data node",

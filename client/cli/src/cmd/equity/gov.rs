@@ -5,7 +5,7 @@ use wmall_ledger::{decode, encode, show_key};
 use wmall_proto::Address;
 
 use super::proposals::{self, MotionArgs};
-use super::units::{parse_wmall, wmall};
+use super::units::{format_wmall, parse_wmall};
 use crate::cmd::chain::draft::check_replaceable;
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::MerchantOf;
@@ -239,7 +239,7 @@ async fn power(context: &Context, chain: &ChainClient, member: &MerchantOf) -> O
             let lock = &power.lock;
             let unlocking = format!(
                 "{} WMALL, until {}",
-                wmall(lock.unlocking),
+                format_wmall(lock.unlocking),
                 time(lock.unlock_ms)
             );
             let more = [
@@ -248,7 +248,7 @@ async fn power(context: &Context, chain: &ChainClient, member: &MerchantOf) -> O
             ];
             let head = [
                 ("weight", power.weight.to_string()),
-                ("locked", format!("{} WMALL", wmall(lock.locked))),
+                ("locked", format!("{} WMALL", format_wmall(lock.locked))),
             ];
             fields(head.into_iter().chain(more.into_iter().flatten()))
         },
@@ -280,7 +280,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             address,
             out,
         } => {
-            let key = load(&sign.key)?;
+            let key = load_key_file(&sign.key)?;
             let member = member.checked(chain).await?;
             if key.account() == member {
                 return Err(Failure::usage("this is the member's key, not a node's")

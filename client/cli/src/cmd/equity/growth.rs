@@ -2,7 +2,7 @@
 
 use wmall_chain_runtime::growth::{Act, Campaign, Contributor, Fund, GrowthOverview, Pool};
 
-use super::units::{parse_price, parse_wmall, price, trimmed, wmall};
+use super::units::{format_price, format_wmall, parse_price, parse_wmall, trimmed};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::parse_percent;
 use crate::cmd::mall::message::MailboxArgs;
@@ -19,14 +19,14 @@ pub(crate) enum GrowthCommand {
     Account {
         /// Its address, id or key file.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
     },
     /// Print an account's invitation link.
     #[command(after_help = "wmall growth invite alice.key --mailbox https://explorer.example.net")]
     Invite {
         /// Its address, id or key file.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
         #[command(flatten)]
         mailbox: MailboxArgs,
     },
@@ -102,7 +102,7 @@ pub(crate) struct Invitation {
     link: String,
 }
 
-fn overview(found: &GrowthOverview) -> String {
+fn describe_overview(found: &GrowthOverview) -> String {
     let terms = match found.campaign {
         None => "no campaign has been voted\n".into(),
         Some(campaign) => fields([
@@ -117,14 +117,14 @@ fn overview(found: &GrowthOverview) -> String {
                 "half-life",
                 format!("{} days", campaign.half_life_ms as f32 / 86_400_000.0),
             ),
-            ("price", price(found.price)),
+            ("price", format_price(found.price)),
         ]),
     };
 
     let row = |(name, fund): (&str, Fund)| {
         [
             &[name.into()][..],
-            &[fund.budget, fund.spent, fund.balance, fund.available()].map(wmall),
+            &[fund.budget, fund.spent, fund.balance, fund.available()].map(format_wmall),
         ]
         .concat()
     };
@@ -140,7 +140,7 @@ fn overview(found: &GrowthOverview) -> String {
     )
 }
 
-fn contributor(found: &Contributor) -> String {
+fn describe_contributor(found: &Contributor) -> String {
     let head = fields([
         (
             "invited by",
@@ -149,7 +149,10 @@ fn contributor(found: &Contributor) -> String {
                 .map_or("nobody".into(), |referrer| referrer.address()),
         ),
         ("has invited", found.invited.to_string()),
-        ("claimable", format!("{} WMALL", wmall(found.claimable))),
+        (
+            "claimable",
+            format!("{} WMALL", format_wmall(found.claimable)),
+        ),
     ]);
 
     let rows = found.statements.iter().flat_map(|statement| {
@@ -172,14 +175,19 @@ fn contributor(found: &Contributor) -> String {
 pub(crate) async fn run(context: &Context, command: GrowthCommand) -> Outcome {
     let chain = &context.chain()?;
     let (act, args) = match command {
-        GrowthCommand::Show => return context.format.print(&chain.growth().await?, overview),
-        GrowthCommand::Account { account } => {
+        GrowthCommand::Show => {
             return context
                 .format
-                .print(&chain.contributor(id_of(account)?).await?, contributor);
+                .print(&chain.growth().await?, describe_overview);
+        }
+        GrowthCommand::Account { account } => {
+            return context.format.print(
+                &chain.contributor(account_id_of(account)?).await?,
+                describe_contributor,
+            );
         }
         GrowthCommand::Invite { account, mailbox } => {
-            let link = mailbox.required()?.invitation(&id_of(account)?);
+            let link = mailbox.required()?.invitation(&account_id_of(account)?);
             return context
                 .format
                 .print(&Invitation { link }, |found| found.link.clone());

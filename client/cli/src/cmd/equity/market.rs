@@ -5,14 +5,14 @@ use wmall_chain_runtime::market::{
 };
 use wmall_client::Trade;
 
-use super::units::{parse_price, parse_wmall, price, trimmed, wmall};
+use super::units::{format_price, format_wmall, parse_price, parse_wmall, trimmed};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::{parse_percent, parse_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct OrderArgs {
     /// Symbol of WMALL or of a merchant's points.
-    asset: AssetOf,
+    asset: AssetArg,
     /// Quantity with the asset's decimals, such as 2.50.
     #[arg(long)]
     amount: String,
@@ -83,13 +83,13 @@ pub(crate) enum MarketCommand {
     Orders {
         /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
     },
     /// Show an order book and its last auctions, as one validator reports them.
     #[command(after_help = "wmall market book WMALL")]
     Book {
         /// Symbol of WMALL or of a merchant's points.
-        asset: AssetOf,
+        asset: AssetArg,
     },
     /// Draft a swap of two assets, which the other party signs with `chain draft sign`. Needs --draft.
     #[command(
@@ -146,7 +146,12 @@ pub(crate) enum MarketCommand {
     },
 }
 
-async fn place(context: &Context, chain: &ChainClient, side: Side, args: OrderArgs) -> Outcome {
+async fn place_order(
+    context: &Context,
+    chain: &ChainClient,
+    side: Side,
+    args: OrderArgs,
+) -> Outcome {
     let OrderArgs {
         asset,
         amount,
@@ -159,7 +164,7 @@ async fn place(context: &Context, chain: &ChainClient, side: Side, args: OrderAr
     } = args;
 
     let info = asset.info(chain).await?;
-    let broker = super::shares::checked(chain, broker).await?.pop();
+    let broker = super::shares::check_recipients(chain, broker).await?.pop();
     let commission = broker
         .zip(commission)
         .map(|(broker, bps)| Commission { broker, bps });
@@ -186,7 +191,12 @@ async fn place(context: &Context, chain: &ChainClient, side: Side, args: OrderAr
     .await
 }
 
-async fn trade(context: &Context, chain: &ChainClient, side: Side, args: TreasuryArgs) -> Outcome {
+async fn trade_with_treasury(
+    context: &Context,
+    chain: &ChainClient,
+    side: Side,
+    args: TreasuryArgs,
+) -> Outcome {
     let TreasuryArgs {
         amount: units,
         limit,
@@ -199,9 +209,9 @@ async fn trade(context: &Context, chain: &ChainClient, side: Side, args: Treasur
 }
 
 /// Parses the two values of `--give` or `--take`: an amount, then an asset.
-async fn quantity(chain: &ChainClient, words: &[String]) -> Outcome<Quantity> {
+async fn parse_quantity(chain: &ChainClient, words: &[String]) -> Outcome<Quantity> {
     let info = words[1]
-        .parse::<AssetOf>()
+        .parse::<AssetArg>()
         .map_err(Failure::usage)?
         .info(chain)
         .await?;
@@ -211,12 +221,12 @@ async fn quantity(chain: &ChainClient, words: &[String]) -> Outcome<Quantity> {
     })
 }
 
-fn describe(book: &Book, decimals: u8) -> String {
+fn describe_book(book: &Book, decimals: u8) -> String {
     let level = |side: &'static str| {
         move |level: &Level| {
             vec![
                 side.into(),
-                price(level.price),
+                format_price(level.price),
                 trimmed(level.units, decimals),
             ]
         }
@@ -231,7 +241,7 @@ fn describe(book: &Book, decimals: u8) -> String {
     let auction = |auction: &Auction| {
         vec![
             time(auction.time_ms),
-            price(auction.price),
+            format_price(auction.price),
             trimmed(auction.units, decimals),
         ]
     };
@@ -251,17 +261,20 @@ fn describe(book: &Book, decimals: u8) -> String {
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketCommand) -> Outcome {
     match command {
-        MarketCommand::Buy(args) => place(context, chain, Side::Buy, args).await,
-        MarketCommand::Sell(args) => place(context, chain, Side::Sell, args).await,
-        MarketCommand::Subscribe(args) => trade(context, chain, Side::Buy, args).await,
-        MarketCommand::Redeem(args) => trade(context, chain, Side::Sell, args).await,
+        MarketCommand::Buy(args) => place_order(context, chain, Side::Buy, args).await,
+        MarketCommand::Sell(args) => place_order(context, chain, Side::Sell, args).await,
+        MarketCommand::Subscribe(args) => {
+            trade_with_treasury(context, chain, Side::Buy, args).await
+        }
+        MarketCommand::Redeem(args) => trade_with_treasury(context, chain, Side::Sell, args).await,
         MarketCommand::Cancel {
             order,
             execute: args,
         } => execute(context, chain, Act::Cancel { order }.body(), &args).await,
         MarketCommand::Orders { account } => {
-            let orders = chain.orders(&id_of(account)?).await?;
-            let labels = Labels::of(chain, orders.iter().map(|order| order.terms.asset)).await;
+            let orders = chain.orders(&account_id_of(account)?).await?;
+            let labels =
+                AssetLabels::fetch(chain, orders.iter().map(|order| order.terms.asset)).await;
 
             let row = |Order {
                            id,
@@ -274,7 +287,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
                     id.to_string(),
                     name_of(terms.side),
                     left,
-                    price(terms.price),
+                    format_price(terms.price),
                     time(*until_ms),
                 ]
             };
@@ -289,7 +302,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
         MarketCommand::Book { asset } => {
             let info = asset.info(chain).await?;
             context.format.print(&chain.book(info.id).await?, |book| {
-                describe(book, info.asset.decimals)
+                describe_book(book, info.asset.decimals)
             })
         }
         MarketCommand::Swap { execute: args, .. } if !args.is_draft() => {
@@ -303,8 +316,8 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
             reference,
             execute: args,
         } => {
-            let give = quantity(chain, &give).await?;
-            let take = quantity(chain, &take).await?;
+            let give = parse_quantity(chain, &give).await?;
+            let take = parse_quantity(chain, &take).await?;
 
             let act = Act::Swap {
                 with: with.checked(chain).await?,
@@ -325,8 +338,8 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
                         Some(units) => {
                             format!(
                                 "at {} POINT; {} WMALL are left today",
-                                price(units),
-                                wmall(quote.left_today)
+                                format_price(units),
+                                format_wmall(quote.left_today)
                             )
                         }
                         None => "no offer, or no trade for a day".into(),

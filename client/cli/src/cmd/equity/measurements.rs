@@ -31,7 +31,7 @@ struct PeriodSums {
 }
 
 /// Passed and failed challenges by disk.
-type Challenges = BTreeMap<DiskKey, (u64, u64)>;
+type ChallengeCounts = BTreeMap<DiskKey, (u64, u64)>;
 
 /// The content of an attestor's state file.
 #[derive(Debug, Default, Encode, Decode)]
@@ -40,7 +40,7 @@ pub(super) struct Measurements {
     periods: BTreeMap<u32, PeriodSums>,
     /// The metadata leader's challenge counters in the last sample, with the id of the tally that
     /// they belong to.
-    counts: Option<(u64, Challenges)>,
+    last_counts: Option<(u64, ChallengeCounts)>,
 }
 
 impl Measurements {
@@ -54,7 +54,7 @@ impl Measurements {
             .iter()
             .map(|disk| (disk.key, disk.challenges))
             .collect();
-        let before = self.counts.replace((sample.tally, counts));
+        let before = self.last_counts.replace((sample.tally, counts));
 
         let sums = self.periods.entry(period).or_default();
         sums.samples += 1;
@@ -71,19 +71,20 @@ impl Measurements {
                     .unwrap_or_default(),
             };
 
-            let own = sums.disks.entry(disk.key).or_insert_with(|| DiskSums {
+            let disk_sums = sums.disks.entry(disk.key).or_insert_with(|| DiskSums {
                 node: disk.node.to_string(),
                 ..DiskSums::default()
             });
-            own.samples += 1;
-            own.available += u64::from(disk.is_available);
-            own.bytes
+            disk_sums.samples += 1;
+            disk_sums.available += u64::from(disk.is_available);
+            disk_sums
+                .bytes
                 .iter_mut()
                 .zip(disk.bytes)
                 .for_each(|(sum, bytes)| *sum += u128::from(bytes));
-            own.challenges.0 += disk.challenges.0.saturating_sub(passed);
-            own.challenges.1 += disk.challenges.1.saturating_sub(failed);
-            own.was_quarantined |= disk.is_quarantined;
+            disk_sums.challenges.0 += disk.challenges.0.saturating_sub(passed);
+            disk_sums.challenges.1 += disk.challenges.1.saturating_sub(failed);
+            disk_sums.was_quarantined |= disk.is_quarantined;
         }
     }
 
@@ -138,7 +139,7 @@ mod tests {
 
     #[test]
     fn only_verified_bytes_count_across_a_change_of_leader() {
-        let mut all = Measurements::default();
+        let mut measurements = Measurements::default();
         for (step, (tally, passed)) in [(1, 100), (1, 103), (2, 2), (2, 4)].into_iter().enumerate()
         {
             // Disk 1 is quarantined once, disk 2 is never challenged, and disk 0 is down once.
@@ -150,7 +151,7 @@ mod tests {
                 is_quarantined: (key, step) == (1, 2),
                 challenges: (if key == 2 { 0 } else { passed }, 0),
             };
-            all.add(
+            measurements.add(
                 7,
                 &Holdings {
                     tally,
@@ -159,7 +160,7 @@ mod tests {
             );
         }
 
-        let (figures, disks) = all.figures(7).unwrap().remove(0);
+        let (figures, disks) = measurements.figures(7).unwrap().remove(0);
         assert_eq!(
             (
                 figures.double_bytes,
@@ -170,7 +171,7 @@ mod tests {
             (250, 7, 8750, 3)
         );
 
-        all.add(9, &Holdings::default());
-        assert!(all.figures(7).is_none());
+        measurements.add(9, &Holdings::default());
+        assert!(measurements.figures(7).is_none());
     }
 }

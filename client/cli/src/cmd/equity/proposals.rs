@@ -10,8 +10,8 @@ use wmall_chain_runtime::queries;
 use wmall_chain_runtime::wmall::Electorate;
 use wmall_ledger::{Transaction, Unsigned, council};
 
-use super::units::wmall;
-use crate::cmd::chain::council::examine;
+use super::units::format_wmall;
+use crate::cmd::chain::council::examine_decision;
 use crate::cmd::chain::draft::read_draft;
 use crate::cmd::chain::prelude::*;
 
@@ -35,7 +35,7 @@ pub(crate) struct MotionArgs {
 /// A proposal, with its measures decoded.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ShownProposal")]
-pub(crate) struct Shown {
+pub(crate) struct ShownProposal {
     #[serde(flatten)]
     proposal: Proposal,
     /// Each measure's module, action and summary.
@@ -75,7 +75,7 @@ impl MotionArgs {
     }
 }
 
-fn votes(proposal: &Proposal, poll: Option<&Poll>) -> String {
+fn describe_votes(proposal: &Proposal, poll: Option<&Poll>) -> String {
     let Proposal {
         yes, no, needed, ..
     } = proposal;
@@ -118,7 +118,7 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
             one.id.to_string(),
             name_of(one.stage),
             time(one.until_ms),
-            votes(one, polls.borrow().get(&one.id)),
+            describe_votes(one, polls.borrow().get(&one.id)),
             title,
         ]
     };
@@ -127,7 +127,7 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         context.format,
         &["id", "stage", "vote ends", "votes", "title"],
     );
-    listing.by_id(fetch, |one| one.id, row).await
+    listing.print_all_by_id(fetch, |one| one.id, row).await
 }
 
 pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
@@ -137,7 +137,7 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
     for body in proposal.motion.measures.iter().map(Measure::body) {
         let (module, action) = decode_act(&body).unzip();
         let unsigned = Unsigned::new(&chain.genesis().id(), council(), 0, 0, body);
-        let (_, summary) = examine(
+        let (_, summary) = examine_decision(
             chain,
             &Transaction {
                 unsigned,
@@ -155,13 +155,13 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
     let poll = chain.poll(id).await?;
 
     context.format.print(
-        &Shown {
+        &ShownProposal {
             actions,
             proposal,
             failure,
             poll,
         },
-        |Shown {
+        |ShownProposal {
              proposal,
              actions,
              failure,
@@ -195,11 +195,11 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
                     format!(
                         "{}, with a deposit of {} WMALL",
                         proposal.proposer.address(),
-                        wmall(proposal.deposit)
+                        format_wmall(proposal.deposit)
                     ),
                 ),
                 ("stage", name_of(proposal.stage)),
-                ("votes", votes(proposal, poll.as_ref())),
+                ("votes", describe_votes(proposal, poll.as_ref())),
                 ("vote ends", time(proposal.until_ms)),
                 ("due", time(proposal.due_ms)),
             ];

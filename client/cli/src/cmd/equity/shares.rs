@@ -5,11 +5,11 @@ use wmall_chain_runtime::equity::{
 };
 use wmall_chain_runtime::rewards::{self, Attestors, Budget};
 
-use super::units::wmall;
+use super::units::format_wmall;
 use crate::cmd::chain::account::parse_key;
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{parse_point, point};
+use crate::cmd::loyalty::merchant::{format_point, parse_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct CommitteeArgs {
@@ -53,7 +53,7 @@ pub(crate) enum EquityCommand {
     Earnings {
         /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
     },
     /// Claim your dividends, or your rewards.
     #[command(after_help = "wmall equity claim --key alice.key")]
@@ -103,7 +103,7 @@ pub(crate) enum EquityCommand {
         amount: String,
         /// Symbol or id of the asset.
         #[arg(long, default_value = "POINT")]
-        asset: AssetOf,
+        asset: AssetArg,
         #[command(flatten)]
         out: DecisionFile,
     },
@@ -144,7 +144,7 @@ pub(crate) enum EquityCommand {
 /// The state of WMALL and of the rewards, as `wmall equity show` prints it.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ShownEquity")]
-pub(crate) struct Shown {
+pub(crate) struct ShownEquity {
     #[serde(flatten)]
     equity: Overview,
     /// The time of the next quarterly release, in milliseconds since the Unix epoch.
@@ -180,11 +180,11 @@ impl From<CommitteeArgs> for Committee {
 }
 
 fn describe(
-    Shown {
+    ShownEquity {
         equity,
         next_release_ms,
         rewards,
-    }: &Shown,
+    }: &ShownEquity,
 ) -> String {
     let income = equity.income;
     let budget = rewards.budget;
@@ -193,8 +193,8 @@ fn describe(
             "supply",
             format!(
                 "{} WMALL, of which {} earn",
-                wmall(equity.supply),
-                wmall(equity.earning)
+                format_wmall(equity.supply),
+                format_wmall(equity.earning)
             ),
         ),
         ("listed", equity.listed_ms.map_or("not yet".into(), time)),
@@ -204,30 +204,33 @@ fn describe(
         ),
         (
             "income",
-            format!("{} POINT since the last split", point(equity.unsplit)),
+            format!(
+                "{} POINT since the last split",
+                format_point(equity.unsplit)
+            ),
         ),
         (
             "dividends",
             format!(
                 "{} POINT so far, {} claimed",
-                point(income.dividends),
-                point(income.claimed)
+                format_point(income.dividends),
+                format_point(income.claimed)
             ),
         ),
         (
             "buyback",
             format!(
                 "{} POINT so far, {} unspent",
-                point(income.buyback),
-                point(equity.buyback_funds)
+                format_point(income.buyback),
+                format_point(equity.buyback_funds)
             ),
         ),
         (
             "treasury",
             format!(
                 "{} POINT and {} WMALL in {}",
-                point(equity.treasury_point),
-                wmall(equity.treasury_wmall),
+                format_point(equity.treasury_point),
+                format_wmall(equity.treasury_wmall),
                 wmall_chain_runtime::wmall::treasury().address()
             ),
         ),
@@ -235,8 +238,8 @@ fn describe(
             "budgets",
             format!(
                 "{} POINT for trade, {} for storage",
-                point(budget.trade),
-                point(budget.storage)
+                format_point(budget.trade),
+                format_point(budget.storage)
             ),
         ),
     ]);
@@ -244,8 +247,8 @@ fn describe(
     let grant = |grant: &Grant| {
         vec![
             name_of(grant.allocation),
-            wmall(grant.allocation.total()),
-            wmall(grant.released),
+            format_wmall(grant.allocation.total()),
+            format_wmall(grant.released),
             grant.beneficiary.address(),
         ]
     };
@@ -286,7 +289,7 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
             .find(|at| *at > now_ms)
     };
 
-    let shown = Shown {
+    let shown = ShownEquity {
         next_release_ms: equity.listed_ms.and_then(next),
         equity,
         rewards: chain.rewards().await?,
@@ -294,7 +297,7 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
     context.format.print(&shown, describe)
 }
 
-async fn earnings(context: &Context, chain: &ChainClient, account: &AccountId) -> Outcome {
+async fn show_earnings(context: &Context, chain: &ChainClient, account: &AccountId) -> Outcome {
     let dividends = chain.dividends(account).await?;
     let earnings = chain.earnings(account).await?;
     let shown = Claimable {
@@ -310,25 +313,26 @@ async fn earnings(context: &Context, chain: &ChainClient, account: &AccountId) -
             .map(|account| ("community", account.address()));
         fields(
             amounts
-                .map(|(name, units)| (name, format!("{} POINT", point(units))))
+                .map(|(name, units)| (name, format!("{} POINT", format_point(units))))
                 .into_iter()
                 .chain(community),
         )
     })
 }
 
-pub(super) async fn checked(
+pub(super) async fn check_recipients(
     chain: &ChainClient,
-    all: impl IntoIterator<Item = Recipient>,
+    recipients: impl IntoIterator<Item = Recipient>,
 ) -> Outcome<Vec<AccountId>> {
-    futures_util::future::try_join_all(all.into_iter().map(|account| account.checked(chain))).await
+    futures_util::future::try_join_all(recipients.into_iter().map(|account| account.checked(chain)))
+        .await
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityCommand) -> Outcome {
     let (decision, out) = match command {
         EquityCommand::Show => return show(context, chain).await,
         EquityCommand::Earnings { account } => {
-            return earnings(context, chain, &id_of(account)?).await;
+            return show_earnings(context, chain, &account_id_of(account)?).await;
         }
         EquityCommand::Claim {
             rewards,
@@ -345,7 +349,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
             account,
             execute: args,
         } => {
-            let community = checked(chain, account).await?.pop();
+            let community = check_recipients(chain, account).await?.pop();
             return execute(
                 context,
                 chain,
@@ -416,7 +420,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
             let threshold = threshold.unwrap_or(majority(accounts.len()));
             (
                 rewards::Act::SetAttestors(Attestors {
-                    accounts: checked(chain, accounts).await?,
+                    accounts: check_recipients(chain, accounts).await?,
                     threshold,
                 })
                 .body(),

@@ -10,7 +10,7 @@ use wmall_proto::NodeName;
 use super::measurements::Measurements;
 use super::units::trimmed;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::point;
+use crate::cmd::loyalty::merchant::format_point;
 use crate::output::bytes;
 
 /// The start of an attestor's state file. The chain id and the measurements follow.
@@ -64,12 +64,12 @@ pub(crate) struct NodePeriod {
 }
 
 /// Signs a registration of the payout `account` with the key of each of the data node's disks.
-fn registrations(
+fn sign_registrations(
     chain: &ChainClient,
     account: AccountId,
-    file: &Path,
+    node_config: &Path,
 ) -> Outcome<Vec<Registration>> {
-    let config = Config::load(file)?;
+    let config = Config::load(node_config)?;
     let signed_ms = now_ms();
     let message = Registration::message(&chain.genesis().id(), &account, signed_ms);
 
@@ -90,7 +90,7 @@ fn registrations(
     config.raw.disks.iter().map(sign).collect()
 }
 
-async fn rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>) -> Outcome {
+async fn show_rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>) -> Outcome {
     let overview = chain.rewards().await?;
     let mut all = Vec::new();
     for period in &overview.periods {
@@ -138,7 +138,7 @@ async fn rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>)
                 u64::from(figures.passed) + u64::from(figures.failed)
             ),
             format!("{}%", trimmed(figures.availability_bps.into(), 2)),
-            point(*reward),
+            format_point(*reward),
             account.map_or("none; see `node payout`".into(), |account| {
                 account.address()
             }),
@@ -164,42 +164,42 @@ struct Attestor<'a> {
     context: &'a Context,
     chain: &'a ChainClient,
     key: KeyFile,
-    state: PathBuf,
+    state_file: PathBuf,
     measurements: Measurements,
     /// The open period, as of the last response of a validator.
     period: Option<u32>,
     /// The time between two samples.
-    every: Duration,
+    sample_interval: Duration,
 }
 
 impl Attestor<'_> {
-    fn head(&self) -> Vec<u8> {
+    fn state_file_header(&self) -> Vec<u8> {
         [MAGIC, &self.chain.genesis().id().0.0].concat()
     }
 
     fn save(&self) -> Outcome {
         replace(
-            &self.state,
-            &[self.head(), encode(&self.measurements)].concat(),
+            &self.state_file,
+            &[self.state_file_header(), encode(&self.measurements)].concat(),
         )
     }
 
     /// Reports on the period that ended last, unless that has been done.
     async fn report(&mut self) -> Outcome {
         let overview = self.chain.rewards().await?;
-        let own = self.key.account();
+        let own_account = self.key.account();
 
         self.period = overview.periods.first().map(|open| open.number);
         if let Some(open) = overview.periods.first() {
-            self.every = self.every.min(Duration::from_millis(
+            self.sample_interval = self.sample_interval.min(Duration::from_millis(
                 open.until_ms.saturating_sub(open.from_ms) / 10,
             ));
         }
 
-        if !overview.attestors.accounts.contains(&own) {
+        if !overview.attestors.accounts.contains(&own_account) {
             return Err(Failure::usage(format!(
                 "{} is not an attestor",
-                own.address()
+                own_account.address()
             )));
         }
 
@@ -207,7 +207,7 @@ impl Attestor<'_> {
         let Some(all) = self
             .measurements
             .figures(period)
-            .filter(|_| !overview.reported.contains(&own))
+            .filter(|_| !overview.reported.contains(&own_account))
         else {
             return Ok(());
         };
@@ -257,12 +257,12 @@ impl Attestor<'_> {
     }
 
     async fn run(mut self) -> Outcome {
-        if self.state.exists() {
-            let stored = read(&self.state)?
-                .strip_prefix(&self.head()[..])
+        if self.state_file.exists() {
+            let stored = read(&self.state_file)?
+                .strip_prefix(&self.state_file_header()[..])
                 .and_then(|rest| decode(rest).ok());
             self.measurements = stored.ok_or_else(|| {
-                Failure::usage(format!("{} is not an attestor's state for this chain", self.state.display()))
+                Failure::usage(format!("{} is not an attestor's state for this chain", self.state_file.display()))
                     .hint("choose a new file for --state; the report then covers only the rest of the period")
             })?;
         }
@@ -282,7 +282,7 @@ impl Attestor<'_> {
                 }
             }
 
-            tokio::time::sleep(self.every.max(Duration::from_secs(1))).await;
+            tokio::time::sleep(self.sample_interval.max(Duration::from_secs(1))).await;
         }
     }
 }
@@ -294,21 +294,21 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: RewardC
             node_config,
             execute: args,
         } => {
-            let all = registrations(chain, account.checked(chain).await?, &node_config)?;
+            let all = sign_registrations(chain, account.checked(chain).await?, &node_config)?;
             execute(context, chain, Act::Register(all).body(), &args).await
         }
-        RewardCommand::Rewards { name } => rewards(context, chain, name).await,
+        RewardCommand::Rewards { name } => show_rewards(context, chain, name).await,
         RewardCommand::Attest { sign, state, every } => {
-            let key = load(&sign.key)?;
+            let key = load_key_file(&sign.key)?;
             let measurements = Measurements::default();
             Attestor {
                 context,
                 chain,
                 key,
-                state,
+                state_file: state,
                 measurements,
                 period: None,
-                every,
+                sample_interval: every,
             }
             .run()
             .await

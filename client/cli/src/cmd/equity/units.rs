@@ -13,10 +13,10 @@ pub(super) fn parse_price(text: &str) -> Result<u64, String> {
 }
 
 /// Formats base units of WMALL as a decimal amount.
-pub(crate) fn wmall(units: u64) -> String {
+pub(crate) fn format_wmall(units: u64) -> String {
     trimmed(units, WMALL_DECIMALS)
 }
 
-pub(super) fn price(units: u64) -> String {
+pub(super) fn format_price(units: u64) -> String {
     trimmed(units, PRICE_DECIMALS)
 }

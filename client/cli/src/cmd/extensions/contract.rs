@@ -21,7 +21,7 @@ pub(crate) struct CallArgs {
     pay: Option<String>,
     /// Symbol or id of the asset to pay.
     #[arg(long, default_value = "POINT", requires = "pay")]
-    asset: AssetOf,
+    asset: AssetArg,
 }
 
 #[derive(Debug, Args)]
@@ -92,7 +92,7 @@ pub(crate) enum ContractCommand {
         call: CallArgs,
         /// Address or key file of the account that the contract sees as its caller.
         #[arg(long, value_name = "ACCOUNT", value_parser = parse_account)]
-        caller: Option<AccountOf>,
+        caller: Option<AccountArg>,
     },
     /// Show a contract, verified by a proof.
     #[command(after_help = "wmall contract show 1")]
@@ -101,7 +101,7 @@ pub(crate) enum ContractCommand {
         contract: u32,
         /// Also show its balance of this asset, as one validator reports it.
         #[arg(long)]
-        asset: Option<AssetOf>,
+        asset: Option<AssetArg>,
         /// Save its module, to compare it with your own build.
         #[arg(short = 'O', long, value_name = "FILE")]
         save: Option<PathBuf>,
@@ -170,10 +170,10 @@ pub(crate) struct PayoutArgs {
     amount: String,
     /// Symbol or id of the asset to pay.
     #[arg(long, default_value = "POINT")]
-    asset: AssetOf,
+    asset: AssetArg,
 }
 
-async fn funds_of(chain: &ChainClient, asset: &AssetOf, amount: &str) -> Outcome<Funds> {
+async fn parse_funds(chain: &ChainClient, asset: &AssetArg, amount: &str) -> Outcome<Funds> {
     let info = asset.info(chain).await?;
     Ok(Funds {
         asset: info.id,
@@ -183,15 +183,15 @@ async fn funds_of(chain: &ChainClient, asset: &AssetOf, amount: &str) -> Outcome
 
 impl PayoutArgs {
     async fn resolve(self, chain: &ChainClient) -> Outcome<(u32, AccountId, Funds)> {
-        let funds = funds_of(chain, &self.asset, &self.amount).await?;
+        let funds = parse_funds(chain, &self.asset, &self.amount).await?;
         Ok((self.contract, self.to.checked(chain).await?, funds))
     }
 }
 
 impl CallArgs {
-    async fn call(self, chain: &ChainClient) -> Outcome<Call> {
+    async fn resolve(self, chain: &ChainClient) -> Outcome<Call> {
         let funds = match &self.pay {
-            Some(amount) => Some(funds_of(chain, &self.asset, amount).await?),
+            Some(amount) => Some(parse_funds(chain, &self.asset, amount).await?),
             None => None,
         };
         Ok(Call {
@@ -207,7 +207,7 @@ async fn show(
     context: &Context,
     chain: &ChainClient,
     id: u32,
-    asset: Option<AssetOf>,
+    asset: Option<AssetArg>,
     save: Option<PathBuf>,
 ) -> Outcome {
     let contract = chain.contract(id).await?;
@@ -221,7 +221,7 @@ async fn show(
                 asset: info.id,
             })
             .await?;
-        let labels = Labels::of(chain, [info.id]).await;
+        let labels = AssetLabels::fetch(chain, [info.id]).await;
         balance = units.parse().ok().map(|units| labels.show(info.id, units));
     }
 
@@ -265,7 +265,12 @@ async fn show(
     )
 }
 
-async fn state(context: &Context, chain: &ChainClient, id: u32, key: Option<String>) -> Outcome {
+async fn show_state(
+    context: &Context,
+    chain: &ChainClient,
+    id: u32,
+    key: Option<String>,
+) -> Outcome {
     let owner = chain.contract(id).await?.owner;
     let mut listing = Listing::new(context.format, &["key", "value"]);
     let row = |slot: &Slot| vec![printable(&slot.key), printable(&slot.value)];
@@ -333,7 +338,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             execute: args,
         } => {
             let chain = &context.chain()?;
-            let call = call.call(chain).await?;
+            let call = call.resolve(chain).await?;
             let reference = reference.unwrap_or_default();
 
             let body = match limit {
@@ -355,7 +360,10 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
         ContractCommand::Query { call, caller } => {
             let chain = &context.chain()?;
             let trial = chain
-                .try_contract(&call.call(chain).await?, caller.map(id_of).transpose()?)
+                .try_contract(
+                    &call.resolve(chain).await?,
+                    caller.map(account_id_of).transpose()?,
+                )
                 .await?;
             context
                 .format
@@ -367,7 +375,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             save,
         } => show(context, &context.chain()?, contract, asset, save).await,
         ContractCommand::State { contract, name } => {
-            state(context, &context.chain()?, contract, name).await
+            show_state(context, &context.chain()?, contract, name).await
         }
         ContractCommand::Ls => {
             let chain = context.chain()?;
@@ -381,7 +389,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
                 ]
             };
             Listing::new(context.format, &["id", "name", "state", "owner"])
-                .by_id(fetch, |one: &Contract| one.id.into(), row)
+                .print_all_by_id(fetch, |one: &Contract| one.id.into(), row)
                 .await
         }
         ContractCommand::Stop {

@@ -8,15 +8,15 @@ use wmall_evm::{At, Role, TokenContract, VaultContract, Wallet, bridge, overview
 use wmall_ledger::TransactionId;
 
 use super::evm_daemon::{self, InitArgs, VaultArgs};
-use super::evm_options::{self, KeyCommand, MandateArgs, NodeArgs, WalletArgs, parse_hash};
+use super::evm_options::{self, EvmNodeArgs, KeyCommand, MandateArgs, WalletArgs, parse_hash};
 use super::evm_status::{self, Crossing};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::equity::units::{parse_wmall, wmall};
-use crate::cmd::loyalty::merchant::{parse_point, point};
+use crate::cmd::equity::units::{format_wmall, parse_wmall};
+use crate::cmd::loyalty::merchant::{format_point, parse_point};
 use crate::cmd::nodes::role::RoleCommand;
 
 #[derive(Debug, Args)]
-pub(crate) struct CashArgs {
+pub(crate) struct StablecoinArgs {
     /// The amount of POINT.
     #[arg(long, value_parser = parse_point)]
     amount: u64,
@@ -29,7 +29,7 @@ pub(crate) struct CashArgs {
 pub(crate) enum EvmCommand {
     /// Show the bridge, the vaults and their problems. With an EVM node, also show supply and prices.
     #[command(after_help = "wmall evm status")]
-    Status(NodeArgs),
+    Status(EvmNodeArgs),
     /// Lock WMALL, to be minted as ERC-20 tokens.
     #[command(after_help = "wmall evm send $EVM_ADDRESS --amount 250 --key alice.key")]
     Send {
@@ -66,12 +66,12 @@ pub(crate) enum EvmCommand {
         /// The recipient's EVM address.
         to: EvmAddress,
         #[command(flatten)]
-        cash: CashArgs,
+        cash: StablecoinArgs,
         /// Your own id for the withdrawal. Sending it again to this address has no effect.
         #[arg(long, value_name = "TEXT")]
         reference: String,
         #[command(flatten)]
-        node: NodeArgs,
+        node: EvmNodeArgs,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -81,7 +81,7 @@ pub(crate) enum EvmCommand {
         /// The recipient's address on the ledger.
         to: Recipient,
         #[command(flatten)]
-        cash: CashArgs,
+        cash: StablecoinArgs,
         #[command(flatten)]
         wallet: WalletArgs,
     },
@@ -92,7 +92,7 @@ pub(crate) enum EvmCommand {
         #[arg(value_parser = parse_hash)]
         id: Hex,
         #[command(flatten)]
-        node: NodeArgs,
+        node: EvmNodeArgs,
     },
     /// Carry the committee's signatures to the token, and pay the gas. Anyone can run this.
     #[command(after_help = "wmall evm relay --evm-key alice.evm")]
@@ -147,7 +147,7 @@ pub(crate) enum EvmCommand {
         #[arg(long, value_parser = parse_wmall)]
         amount: u64,
         #[command(flatten)]
-        node: NodeArgs,
+        node: EvmNodeArgs,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -183,7 +183,7 @@ impl EvmCommand {
     }
 }
 
-impl CashArgs {
+impl StablecoinArgs {
     /// Returns the vault of `--gateway`, or else the only vault. Fails if its gateway is not
     /// active.
     async fn vault(&self, chain: &ChainClient) -> Outcome<Vault> {
@@ -217,7 +217,7 @@ async fn deploy(
     out: &Path,
 ) -> Outcome {
     let chain = &context.chain()?;
-    let ledger = chain.genesis().id().0.0;
+    let ledger_id = chain.genesis().id().0.0;
     let mandate = mandate.mandate(1);
     let appoint = |token| {
         Act::Appoint {
@@ -244,7 +244,7 @@ async fn deploy(
 
     let hash = match deployment {
         Some(hash) => hash,
-        None => TokenContract::deploy(wallet, ledger, &mandate).await?,
+        None => TokenContract::deploy(wallet, ledger_id, &mandate).await?,
     };
     context.confirm(format!(
         "the token is deployed; to draft its decision again, add --deployment 0x{hash}"
@@ -253,13 +253,13 @@ async fn deploy(
     propose(
         context,
         chain,
-        appoint(TokenContract::deployed(&wallet.node, hash, ledger, &mandate).await?),
+        appoint(TokenContract::deployed(&wallet.node, hash, ledger_id, &mandate).await?),
         out,
     )
     .await
 }
 
-async fn cover(context: &Context, units: u64, node: &NodeArgs, args: &ExecuteArgs) -> Outcome {
+async fn cover(context: &Context, units: u64, node: &EvmNodeArgs, args: &ExecuteArgs) -> Outcome {
     let chain = &context.chain()?;
     let status = TokenContract::open(&node.node()?, &bridge(chain).await?.token)
         .await?
@@ -269,7 +269,7 @@ async fn cover(context: &Context, units: u64, node: &NodeArgs, args: &ExecuteArg
     if units > unbacked {
         return Err(Failure::refused(format!(
             "only {} WMALL is unbacked; nothing was sent",
-            wmall(unbacked)
+            format_wmall(unbacked)
         ))
         .hint("`wmall evm status` reports any unbacked amount"));
     }
@@ -278,15 +278,15 @@ async fn cover(context: &Context, units: u64, node: &NodeArgs, args: &ExecuteArg
 }
 
 async fn relay(context: &Context, wallet: &Wallet, id: Option<Hex>) -> Outcome {
-    let done =
+    let summary =
         wmall_evm::relay(&context.chain()?, wallet, id.map(|id| TransactionId(id.0))).await?;
-    context.format.print(&done, |done| {
+    context.format.print(&summary, |done| {
         format!("{} sent, {} waiting", done.sent, done.waiting)
     })?;
 
-    match done.problems.is_empty() {
+    match summary.problems.is_empty() {
         true => Ok(()),
-        false => Err(Failure::check("evm_reverted", done.problems.join("; "))
+        false => Err(Failure::check("evm_reverted", summary.problems.join("; "))
             .hint("run it again; a transfer is refunded after its deadline")),
     }
 }
@@ -294,7 +294,7 @@ async fn relay(context: &Context, wallet: &Wallet, id: Option<Hex>) -> Outcome {
 pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
     match command {
         EvmCommand::Status(node) => {
-            evm_status::status(context, &context.chain()?, node.optional()?).await
+            evm_status::status(context, &context.chain()?, node.optional_node()?).await
         }
         EvmCommand::Show { id, node } => {
             evm_status::show(context, &context.chain()?, &node, id).await
@@ -331,7 +331,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
                 .await?
                 .burn(&wallet, to, amount)
                 .await?;
-            Crossing::mined(&mined, to, format!("{} WMALL", wmall(amount))).print(context)
+            Crossing::mined(&mined, to, format!("{} WMALL", format_wmall(amount))).print(context)
         }
         EvmCommand::Withdraw {
             to,
@@ -342,7 +342,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
         } => {
             let chain = &context.chain()?;
             let vault = cash.vault(chain).await?;
-            if let Some(node) = node.optional()? {
+            if let Some(node) = node.optional_node()? {
                 VaultContract::open(&node, &vault)
                     .await?
                     .status(At::Latest)
@@ -366,7 +366,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             Crossing::mined(
                 &vault.deposit(&wallet, to, cash.amount).await?,
                 to,
-                format!("{} POINT", point(cash.amount)),
+                format!("{} POINT", format_point(cash.amount)),
             )
             .print(context)
         }
@@ -376,7 +376,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             node,
             execute,
         } => cover(context, amount, &node, &execute).await,
-        EvmCommand::Key(command) => evm_options::key(context, command),
+        EvmCommand::Key(command) => evm_options::run_key_command(context, command),
         EvmCommand::Deploy {
             mandate,
             deployment,
@@ -416,6 +416,6 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
         EvmCommand::Gateway(command) => evm_daemon::run(context, Role::Gateway, command).await,
         EvmCommand::Pause { token } => evm_daemon::pause(context, token).await,
         EvmCommand::Resume => evm_daemon::resume(context).await,
-        EvmCommand::Vault(args) => evm_daemon::vault(context, args).await,
+        EvmCommand::Vault(args) => evm_daemon::deploy_vault(context, args).await,
     }
 }

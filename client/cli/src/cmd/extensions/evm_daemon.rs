@@ -10,10 +10,10 @@ use wmall_evm::{
 };
 use wmall_runtime::OpsConfig;
 
-use super::evm_options::{EvmIdentity, NodeArgs};
+use super::evm_options::{EvmIdentity, EvmNodeArgs};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::files::{create_directory, write_secret};
-use crate::cmd::loyalty::merchant::{parse_point, point};
+use crate::cmd::loyalty::merchant::{format_point, parse_point};
 use crate::cmd::nodes::role::{self, RoleCommand};
 use crate::cmd::nodes::show_config::show_config;
 
@@ -26,7 +26,7 @@ pub(crate) struct InitArgs {
     #[arg(long, value_name = "FILE")]
     client: Option<PathBuf>,
     #[command(flatten)]
-    node: NodeArgs,
+    node: EvmNodeArgs,
     /// Address for health and metrics.
     #[arg(long, value_name = "IP:PORT")]
     ops: Option<SocketAddr>,
@@ -97,7 +97,9 @@ fn init(context: &Context, args: InitArgs) -> Outcome {
     }
 
     let config = Config::load(&file)?;
-    let account = config.account.unwrap_or(load(&config.key)?.account());
+    let account = config
+        .account
+        .unwrap_or(load_key_file(&config.key)?.account());
     EvmIdentity {
         address: EvmKey::load(&config.evm_key)?.address(),
         account: Some(account.address()),
@@ -105,7 +107,7 @@ fn init(context: &Context, args: InitArgs) -> Outcome {
     .print(context)
 }
 
-fn open(context: &Context) -> Outcome<Daemon> {
+fn open_daemon(context: &Context) -> Outcome<Daemon> {
     let file = context.role_config()?;
     let config = Config::load(file)
         .map_err(|why| Failure::from(why).hint("--config names the daemon's evm.toml"))?;
@@ -125,10 +127,10 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
         RoleCommand::Init(args) => init(context, args),
         RoleCommand::ShowConfig => show_config::<Config>(context),
         RoleCommand::CheckConfig => {
-            open(context).and_then(|_| line("the configuration and its keys are valid"))
+            open_daemon(context).and_then(|_| line("the configuration and its keys are valid"))
         }
         RoleCommand::Run { exit_with_parent } => {
-            let daemon = open(context)?;
+            let daemon = open_daemon(context)?;
             let file = context.role_config()?;
             let config = Config::load(file)?;
 
@@ -154,10 +156,10 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
 
 /// Pauses the bridge on the ledger and on the token concurrently, since either chain may be down.
 pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outcome {
-    let daemon = open(context)?;
+    let daemon = open_daemon(context)?;
     let signer = daemon.signer();
 
-    let on_token = async {
+    let pause_token = async {
         let token = match token {
             Some(address) => Token {
                 evm_chain: daemon.wallet.node.chain_id().await?,
@@ -177,20 +179,20 @@ pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outco
 
     let (ledger, token) = tokio::join!(
         async { report("ledger's side", signer.pause_ledger().await) },
-        async { report("token", on_token.await) }
+        async { report("token", pause_token.await) }
     );
     Ok(token.and(ledger)?)
 }
 
 pub(super) async fn resume(context: &Context) -> Outcome {
-    open(context)?.signer().resume().await?;
+    open_daemon(context)?.signer().resume().await?;
     context.confirm(
         "voted to resume; once over two thirds of the signers have, a relay resumes the token",
     );
     Ok(())
 }
 
-pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
+pub(super) async fn deploy_vault(context: &Context, args: VaultArgs) -> Outcome {
     let VaultArgs {
         coin,
         price,
@@ -200,7 +202,7 @@ pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
     } = args;
     let Daemon {
         chain, key, wallet, ..
-    } = open(context)?;
+    } = open_daemon(context)?;
     let evm_chain = wallet.node.chain_id().await?;
 
     let parameters = chain.module_parameters().await?;
@@ -210,7 +212,7 @@ pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
     {
         let why = format!(
             "the ledger credits at most {} POINT for one deposit",
-            point(max.value)
+            format_point(max.value)
         );
         return Err(Failure::usage(why).hint("lower --daily-limit"));
     }

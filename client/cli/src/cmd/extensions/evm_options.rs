@@ -8,7 +8,7 @@ use crate::cmd::files::read_at_most;
 use crate::cmd::prelude::*;
 
 #[derive(Debug, Args)]
-pub(crate) struct NodeArgs {
+pub(crate) struct EvmNodeArgs {
     /// JSON-RPC URL of an EVM node that you trust.
     #[arg(
         long,
@@ -22,8 +22,8 @@ pub(crate) struct NodeArgs {
     pub(super) allow_plain_http: bool,
 }
 
-impl NodeArgs {
-    pub(super) fn optional(&self) -> Outcome<Option<Node>> {
+impl EvmNodeArgs {
+    pub(super) fn optional_node(&self) -> Outcome<Option<Node>> {
         self.rpc
             .as_ref()
             .map(|url| Node::new(url, self.allow_plain_http).map_err(Failure::usage))
@@ -31,7 +31,7 @@ impl NodeArgs {
     }
 
     pub(super) fn node(&self) -> Outcome<Node> {
-        self.optional()?.ok_or_else(|| {
+        self.optional_node()?.ok_or_else(|| {
             Failure::usage("this needs an EVM node")
                 .hint("give its URL with --rpc or WMALL_EVM_RPC")
         })
@@ -41,7 +41,7 @@ impl NodeArgs {
 #[derive(Debug, Args)]
 pub(crate) struct WalletArgs {
     #[command(flatten)]
-    node: NodeArgs,
+    node: EvmNodeArgs,
     /// File with the EVM key that signs and pays for gas, from `evm key`.
     #[arg(long, value_name = "FILE", env = "WMALL_EVM_KEY")]
     evm_key: PathBuf,
@@ -143,7 +143,7 @@ impl EvmIdentity {
     }
 }
 
-pub(super) fn key(context: &Context, command: KeyCommand) -> Outcome {
+pub(super) fn run_key_command(context: &Context, command: KeyCommand) -> Outcome {
     let file = match command {
         KeyCommand::New { file } => EvmKey::generate()?.save(&file).map(|()| file)?,
         KeyCommand::Import { file } => {

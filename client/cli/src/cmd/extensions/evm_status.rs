@@ -11,10 +11,10 @@ use wmall_evm::{
 };
 use wmall_ledger::{LedgerEvent, TransactionId};
 
-use super::evm_options::NodeArgs;
+use super::evm_options::EvmNodeArgs;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::equity::units::wmall;
-use crate::cmd::loyalty::merchant::point;
+use crate::cmd::equity::units::format_wmall;
+use crate::cmd::loyalty::merchant::format_point;
 
 /// The state of the bridge and the vaults, on the ledger and on the EVM chain.
 #[derive(Serialize, JsonSchema)]
@@ -62,7 +62,7 @@ pub(crate) struct Crossing {
     deadline_ms: Option<u64>,
 }
 
-fn committee(label: &'static str, mandate: &Mandate) -> Vec<(&'static str, String)> {
+fn committee_fields(label: &'static str, mandate: &Mandate) -> Vec<(&'static str, String)> {
     let Mandate {
         number,
         signers,
@@ -73,8 +73,8 @@ fn committee(label: &'static str, mandate: &Mandate) -> Vec<(&'static str, Strin
         "{number}: {} of {} sign; at least {} WMALL, and {} a day",
         quorum(signers.len()),
         signers.len(),
-        wmall(*minimum),
-        wmall(*daily_limit)
+        format_wmall(*minimum),
+        format_wmall(*daily_limit)
     );
 
     [(label, head)]
@@ -95,7 +95,7 @@ fn describe(
         terms,
     }: &EvmStatus,
 ) -> String {
-    let mut all = vec![(
+    let mut rows = vec![(
         "bridge",
         ledger
             .bridge
@@ -110,38 +110,38 @@ fn describe(
         } else {
             ""
         };
-        all.push((
+        rows.push((
             "token",
             format!(
                 "{} on EVM chain {}{pause}",
                 bridge.token.address, bridge.token.evm_chain
             ),
         ));
-        all.push((
+        rows.push((
             "locked",
             format!(
                 "{} WMALL, of which {} in open transfers",
-                wmall(bridge.locked()),
-                wmall(bridge.pending)
+                format_wmall(bridge.locked()),
+                format_wmall(bridge.pending)
             ),
         ));
-        all.extend(token.map(|token| ("supply", format!("{} WMALL", wmall(token.supply)))));
-        all.extend(
+        rows.extend(token.map(|token| ("supply", format!("{} WMALL", format_wmall(token.supply)))));
+        rows.extend(
             bridge
                 .mandate
                 .iter()
-                .flat_map(|mandate| committee("committee", mandate)),
+                .flat_map(|mandate| committee_fields("committee", mandate)),
         );
-        all.extend(
+        rows.extend(
             bridge
                 .next
                 .iter()
-                .flat_map(|mandate| committee("appointed", mandate)),
+                .flat_map(|mandate| committee_fields("appointed", mandate)),
         );
     }
 
     for vault in &ledger.vaults {
-        all.push((
+        rows.push((
             "vault",
             format!(
                 "{} on EVM chain {}, of {}",
@@ -151,24 +151,24 @@ fn describe(
             ),
         ));
         for one in terms.iter().filter(|one| one.gateway == vault.gateway) {
-            all.push((
+            rows.push((
                 "price",
                 format!("{} of the coin {} for 1 POINT", one.price, one.coin),
             ));
-            all.push((
+            rows.push((
                 "limits",
                 format!(
                     "{} to {} POINT; it holds {}",
-                    point(one.minimum),
-                    point(one.daily_limit),
-                    point(one.balance)
+                    format_point(one.minimum),
+                    format_point(one.daily_limit),
+                    format_point(one.balance)
                 ),
             ));
         }
     }
 
     fields(
-        all.into_iter().chain(
+        rows.into_iter().chain(
             ledger
                 .problems
                 .iter()
@@ -203,7 +203,7 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
         {
             shown.ledger.problems.push(format!(
                 "{} WMALL of the token is unbacked",
-                wmall(unbacked)
+                format_wmall(unbacked)
             ));
         }
 
@@ -223,7 +223,7 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
     context.format.print(&shown, describe)
 }
 
-async fn outbound(
+async fn outbound_crossing(
     chain: &ChainClient,
     node: Option<Node>,
     transfer: Outbound,
@@ -256,7 +256,7 @@ async fn outbound(
         _ => CrossingState::AwaitsRelay,
     };
 
-    let amount = format!("{} WMALL", wmall(transfer.units));
+    let amount = format!("{} WMALL", format_wmall(transfer.units));
     Ok(Crossing {
         id: transfer.id.into(),
         state,
@@ -295,7 +295,11 @@ impl Crossing {
 }
 
 /// Returns the burn or deposit that the EVM transaction `mined` made, if any.
-async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Option<Crossing>> {
+async fn inbound_crossing(
+    chain: &ChainClient,
+    node: &Node,
+    mined: &Mined,
+) -> Outcome<Option<Crossing>> {
     let Overview { bridge, vaults, .. } = overview(chain).await?;
     let is_final = node.is_final(mined).await?;
 
@@ -312,7 +316,7 @@ async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Opt
         };
         return Ok(Some(Crossing {
             state,
-            ..Crossing::mined(mined, to, format!("{} WMALL", wmall(units)))
+            ..Crossing::mined(mined, to, format!("{} WMALL", format_wmall(units)))
         }));
     }
 
@@ -328,7 +332,7 @@ async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Opt
             };
             return Ok(Some(Crossing {
                 state,
-                ..Crossing::mined(mined, to, format!("{} POINT", point(units)))
+                ..Crossing::mined(mined, to, format!("{} POINT", format_point(units)))
             }));
         }
     }
@@ -337,7 +341,11 @@ async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Opt
 }
 
 /// Returns the withdrawal that the ledger transaction `id` requested, if any.
-async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option<Crossing>> {
+async fn withdrawal_crossing(
+    chain: &ChainClient,
+    node: &Node,
+    id: Hex,
+) -> Outcome<Option<Crossing>> {
     let status = chain.transaction_status(id).await?;
     let Some((sent, proof)) = status.transaction.zip(status.receipt) else {
         return Ok(None);
@@ -385,7 +393,7 @@ async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option
         id,
         state,
         to,
-        amount: format!("{} POINT", point(units)),
+        amount: format!("{} POINT", format_point(units)),
         deadline_ms: None,
     }))
 }
@@ -393,11 +401,11 @@ async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option
 pub(super) async fn show(
     context: &Context,
     chain: &ChainClient,
-    node: &NodeArgs,
+    node: &EvmNodeArgs,
     id: Hex,
 ) -> Outcome {
     if let Some(transfer) = chain.latest_entry(&TRANSFERS, &TransactionId(id.0)).await? {
-        return outbound(chain, node.optional()?, transfer)
+        return outbound_crossing(chain, node.optional_node()?, transfer)
             .await?
             .print(context);
     }
@@ -415,16 +423,17 @@ pub(super) async fn show(
     }
 
     let found = match node.mined(id).await? {
-        Some(mined) => inbound(chain, node, &mined).await?,
-        None => withdrawal(chain, node, id).await?,
+        Some(mined) => inbound_crossing(chain, node, &mined).await?,
+        None => withdrawal_crossing(chain, node, id).await?,
     };
-    let none = Failure::check(
+    let not_found = Failure::check(
         "not_found",
         "no block of either chain has a transfer, a burn, a deposit or a withdrawal with this id",
     );
     found
         .ok_or(
-            none.hint("give the id that `evm send`, `return`, `deposit` or `withdraw` has printed"),
+            not_found
+                .hint("give the id that `evm send`, `return`, `deposit` or `withdraw` has printed"),
         )?
         .print(context)
 }

@@ -11,8 +11,8 @@ use crate::cmd::chain::prelude::*;
 use crate::cmd::files::read_at_most;
 
 /// The id of the contract under test, which is the first to be deployed in the sandbox.
-const CONTRACT: u32 = 1;
-const FORMAT: &str = "docs/guides/contracts.md describes the test file";
+const CONTRACT_ID: u32 = 1;
+const FORMAT_HINT: &str = "docs/guides/contracts.md describes the test file";
 
 /// The content of a test file.
 #[derive(Deserialize)]
@@ -66,9 +66,9 @@ pub(crate) struct TestedCall {
     mismatches: Vec<String>,
 }
 
-fn account(sandbox: &mut Sandbox, name: &str) -> Outcome<AccountId> {
+fn account_by_name(sandbox: &mut Sandbox, name: &str) -> Outcome<AccountId> {
     Ok(if name == "contract" {
-        account_of(CONTRACT)
+        account_of(CONTRACT_ID)
     } else {
         sandbox.account(name)?.account()
     })
@@ -79,14 +79,14 @@ impl Text {
         match self {
             Self::Number(number) => Ok(number.to_string()),
             Self::String(text) => text.strip_prefix('@').map_or(Ok(text.clone()), |name| {
-                Ok(account(sandbox, name)?.address())
+                Ok(account_by_name(sandbox, name)?.address())
             }),
         }
     }
 }
 
 /// Parses a text such as `2.50 POINT`, and returns the asset's decimals too.
-fn funds(sandbox: &Sandbox, text: &str) -> Outcome<(Funds, u8)> {
+fn parse_funds(sandbox: &Sandbox, text: &str) -> Outcome<(Funds, u8)> {
     let find = || {
         let (amount, symbol) = text.trim().split_once(char::is_whitespace)?;
         let asset = sandbox
@@ -115,7 +115,7 @@ impl Step {
         sandbox.wait(self.wait)?;
 
         let call = Call {
-            contract: CONTRACT,
+            contract: CONTRACT_ID,
             method: self.method.clone(),
             arguments: self
                 .arguments
@@ -124,7 +124,7 @@ impl Step {
                 .collect::<Outcome<_>>()?,
             funds: self
                 .pay
-                .map(|text| funds(sandbox, &text))
+                .map(|text| parse_funds(sandbox, &text))
                 .transpose()?
                 .map(|(funds, _)| funds),
         };
@@ -188,8 +188,8 @@ impl Step {
             .iter()
             .flat_map(|(name, all)| all.iter().map(move |text| (name, text)))
         {
-            let holder = account(sandbox, name)?;
-            let (Funds { asset, units }, decimals) = funds(sandbox, text)?;
+            let holder = account_by_name(sandbox, name)?;
+            let (Funds { asset, units }, decimals) = parse_funds(sandbox, text)?;
             let held = sandbox
                 .state()
                 .holding(&holder, asset)
@@ -219,9 +219,9 @@ pub(super) fn read_code(file: &Path) -> Outcome<Vec<u8>> {
 }
 
 /// Deploys `code` in a new sandbox, and makes the calls of the test `file`.
-fn play(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
-    let mut scenario: Scenario =
-        wmall_runtime::config::load_file(file).map_err(|why| Failure::usage(why).hint(FORMAT))?;
+fn run_scenario(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
+    let mut scenario: Scenario = wmall_runtime::config::load_file(file)
+        .map_err(|why| Failure::usage(why).hint(FORMAT_HINT))?;
 
     let sandbox = &mut Sandbox::new()?;
     scenario
@@ -231,7 +231,7 @@ fn play(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
         sandbox
             .merchant(
                 name,
-                account_of(CONTRACT),
+                account_of(CONTRACT_ID),
                 scenario.daily_limit.unwrap_or(u64::MAX),
             )
             .map_err(|why| {
@@ -263,7 +263,7 @@ fn play(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
                 file.display(),
                 why.reason()
             ))
-            .hint(FORMAT)
+            .hint(FORMAT_HINT)
         })
     };
     (1..).zip(scenario.call).map(run).collect()
@@ -275,7 +275,7 @@ pub(super) fn run(context: &Context, path: PathBuf, code: Option<PathBuf>) -> Ou
     } else {
         path
     };
-    let all = play(&file, &code.unwrap_or(file.with_file_name("contract.wasm")))?;
+    let results = run_scenario(&file, &code.unwrap_or(file.with_file_name("contract.wasm")))?;
 
     let row = |(number, one): (u32, &TestedCall)| {
         let verdict = if one.mismatches.is_empty() {
@@ -292,18 +292,22 @@ pub(super) fn run(context: &Context, path: PathBuf, code: Option<PathBuf>) -> Ou
             printable(&one.result),
         ]
     };
-    context.format.print(&all, |all| {
+    context.format.print(&results, |all| {
         table(
             &["call", "method", "work", "test", "result"],
             (1..).zip(all).map(row),
         )
     })?;
 
-    match all.iter().filter(|one| !one.mismatches.is_empty()).count() {
+    match results
+        .iter()
+        .filter(|one| !one.mismatches.is_empty())
+        .count()
+    {
         0 => Ok(()),
         failed => Err(Failure::check(
             "mismatch",
-            format!("{failed} of {} calls differ from the test", all.len()),
+            format!("{failed} of {} calls differ from the test", results.len()),
         )
         .hint("run `npm run build` after each change of the contract")),
     }
@@ -314,10 +318,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_example_passes_its_test_and_a_wrong_expectation_fails() {
+    fn examples_pass_and_wrong_expectations_fail() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../contracts");
         let mismatches = |file: &Path, name| {
-            let all = play(file, &root.join(format!("build/{name}.wasm"))).unwrap();
+            let all = run_scenario(file, &root.join(format!("build/{name}.wasm"))).unwrap();
             Vec::from_iter(all.into_iter().flat_map(|one| one.mismatches))
         };
 

@@ -3,7 +3,7 @@
 use wmall_chain_runtime::bills::{Bill, Refund};
 use wmall_chain_runtime::mall::Act;
 
-use super::merchant::{Acting, parse_point};
+use super::merchant::{MerchantActionArgs, parse_point};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Args)]
@@ -23,7 +23,7 @@ pub(crate) struct RefundBillArgs {
     #[arg(long, value_name = "TEXT")]
     reference: Option<String>,
     #[command(flatten)]
-    acting: Acting,
+    acting: MerchantActionArgs,
 }
 
 pub(super) async fn refund(

@@ -8,10 +8,12 @@ use wmall_till::{
     BalanceColumns, Balances, Comparison, Connector, ConnectorOptions, Findings, Profile, Source,
 };
 
-use super::till::{FileArgs, SourceArgs, TillArgs, failure, judge, open, preview};
+use super::till::{
+    FileFormatArgs, SourceArgs, TillArgs, import_failure, open_input, preview, report_findings,
+};
 use crate::cmd::chain::prelude::*;
 
-const MIN_WEBHOOK_SECRET: usize = 16;
+const MIN_WEBHOOK_SECRET_BYTES: usize = 16;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConnectorCommand {
@@ -88,16 +90,20 @@ pub(crate) struct BalancesArgs {
     )]
     columns: BalanceColumns,
     #[command(flatten)]
-    format: FileArgs,
+    format: FileFormatArgs,
     #[command(flatten)]
     till: TillArgs,
 }
 
 impl BalancesArgs {
     fn read(&self, context: &Context) -> Outcome<Balances> {
-        let read = Balances::inspect(open(&self.file)?, &self.columns, &self.format.options());
-        let balances = read.map_err(|error| failure(&self.file, error))?;
-        judge(context, &self.file, &balances.findings).map(|()| balances)
+        let read = Balances::inspect(
+            open_input(&self.file)?,
+            &self.columns,
+            &self.format.options(),
+        );
+        let balances = read.map_err(|error| import_failure(&self.file, error))?;
+        report_findings(context, &self.file, &balances.findings).map(|()| balances)
     }
 }
 
@@ -114,14 +120,18 @@ pub(crate) struct OpeningBalances {
     findings: Findings,
 }
 
-async fn opening(context: &Context, args: BalancesArgs, dry_run: bool) -> Outcome {
+async fn import_opening_balances(context: &Context, args: BalancesArgs, dry_run: bool) -> Outcome {
     let mut balances = args.read(context)?;
 
     let mut recorded = None;
     if !dry_run {
         let opened = balances.open(&args.till.till(context).await?).await;
-        recorded = Some(opened.map_err(|error| failure(&args.file, error))?.recorded);
-        judge(context, &args.file, &balances.findings)?;
+        recorded = Some(
+            opened
+                .map_err(|error| import_failure(&args.file, error))?
+                .recorded,
+        );
+        report_findings(context, &args.file, &balances.findings)?;
     }
 
     let (members, points) = balances.totals();
@@ -184,9 +194,9 @@ async fn compare(context: &Context, args: BalancesArgs) -> Outcome {
 
 pub(crate) async fn run(context: &Context, command: ConnectorCommand) -> Outcome {
     match command {
-        ConnectorCommand::Run(args) => connect(context, args).await,
+        ConnectorCommand::Run(args) => run_connector(context, args).await,
         ConnectorCommand::Opening { balances, dry_run } => {
-            opening(context, balances, dry_run).await
+            import_opening_balances(context, balances, dry_run).await
         }
         ConnectorCommand::Compare(args) => compare(context, args).await,
         ConnectorCommand::Profile { name } => {
@@ -195,7 +205,7 @@ pub(crate) async fn run(context: &Context, command: ConnectorCommand) -> Outcome
     }
 }
 
-async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
+async fn run_connector(context: &Context, args: ConnectorArgs) -> Outcome {
     let ConnectorArgs {
         dir: directory,
         webhook_secret: file,
@@ -214,9 +224,9 @@ async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
 
     let secret = wmall_runtime::text::read(&file)
         .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
-    if secret.trim().len() < MIN_WEBHOOK_SECRET {
+    if secret.trim().len() < MIN_WEBHOOK_SECRET_BYTES {
         let why = format!(
-            "the secret in {} has fewer than {MIN_WEBHOOK_SECRET} bytes",
+            "the secret in {} has fewer than {MIN_WEBHOOK_SECRET_BYTES} bytes",
             file.display()
         );
         return Err(Failure::usage(why).hint("create one with `openssl rand -hex 32`"));

@@ -4,7 +4,7 @@ use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
 use wmall_chain_runtime::points::{Act, Change, Customer, Entry, MemberId, Program};
 
-use super::merchant::{Acting, MerchantOf, SecretArgs, parse_member, program_of};
+use super::merchant::{MerchantActionArgs, MerchantOf, SecretArgs, parse_member, program_of};
 use crate::cmd::chain::prelude::*;
 
 /// The options of an award, a reversal or a redemption.
@@ -19,7 +19,7 @@ pub(crate) struct EntryArgs {
     #[command(flatten)]
     secret: SecretArgs,
     #[command(flatten)]
-    acting: Acting,
+    acting: MerchantActionArgs,
 }
 
 impl EntryArgs {
@@ -34,7 +34,7 @@ impl EntryArgs {
             program,
             Some(
                 self.secret
-                    .checked(&program, Some(&self.acting.key()?))?
+                    .load_verified(&program, Some(&self.acting.key()?))?
                     .exact_member(number),
             ),
         ))
@@ -117,7 +117,7 @@ pub(crate) struct BalanceArgs {
     member: Option<String>,
     /// Address, id or key file of the customer's account.
     #[arg(long, value_parser = parse_account)]
-    account: Option<AccountOf>,
+    account: Option<AccountArg>,
     /// Symbol of the merchant's points, or its address. [default: the account of --key]
     #[arg(long, env = "WMALL_MERCHANT")]
     merchant: Option<MerchantOf>,
@@ -141,7 +141,7 @@ pub(crate) enum LinkCommand {
         #[command(flatten)]
         secret: SecretArgs,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// As a customer, accept an offer, and move the member number's points to your wallet.
     #[command(after_help = "wmall points link accept --key alice.key TEA")]
@@ -172,7 +172,7 @@ pub(crate) enum LinkCommand {
 /// A customer's points, as decimal strings.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "PointsBalance")]
-pub(crate) struct Balance {
+pub(crate) struct PointsBalance {
     /// The points under the member number, or in the wallet.
     balance: String,
     /// Points that the customer owes. Later awards repay this debt first.
@@ -183,11 +183,11 @@ pub(crate) struct Balance {
     pending: String,
 }
 
-async fn balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> Outcome {
-    let key = args.key.as_deref().map(load).transpose()?;
+async fn show_balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> Outcome {
+    let key = args.key.as_deref().map(load_key_file).transpose()?;
     let program = program_of(chain, args.merchant.as_ref(), key.as_ref()).await?;
 
-    let (customer, card) = match args.account.map(id_of).transpose()? {
+    let (customer, card) = match args.account.map(account_id_of).transpose()? {
         Some(account) => {
             let held = chain
                 .holdings(&account)
@@ -204,7 +204,7 @@ async fn balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> O
         None => {
             let member = args
                 .secret
-                .checked(&program, key.as_ref())?
+                .load_verified(&program, key.as_ref())?
                 .member(&args.member.unwrap_or_default());
             (
                 Customer::Member(member),
@@ -217,7 +217,7 @@ async fn balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> O
     let [balance, debt, pending] =
         [card.balance, card.debt, pending].map(|units| show_amount(units, program.decimals));
     context.format.print(
-        &Balance {
+        &PointsBalance {
             balance,
             debt,
             pending,
@@ -238,7 +238,7 @@ async fn balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> O
     )
 }
 
-async fn link(context: &Context, chain: &ChainClient, command: LinkCommand) -> Outcome {
+async fn run_link_command(context: &Context, chain: &ChainClient, command: LinkCommand) -> Outcome {
     let (act, args) = match command {
         LinkCommand::Offer {
             account,
@@ -249,7 +249,7 @@ async fn link(context: &Context, chain: &ChainClient, command: LinkCommand) -> O
             let program = acting.program(chain).await?;
             let account = account.checked(chain).await?;
             let member = secret
-                .checked(&program, Some(&acting.key()?))?
+                .load_verified(&program, Some(&acting.key()?))?
                 .member(&member);
             (
                 Act::OfferLink {
@@ -346,7 +346,7 @@ pub(crate) async fn run(
             };
             execute(context, chain, act.body(), &entry.acting.execute).await
         }
-        CustomerCommand::Balance(args) => balance(context, chain, args).await,
-        CustomerCommand::Link(command) => link(context, chain, command).await,
+        CustomerCommand::Balance(args) => show_balance(context, chain, args).await,
+        CustomerCommand::Link(command) => run_link_command(context, chain, command).await,
     }
 }

@@ -5,11 +5,11 @@ use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::points::Program;
 use wmall_client::{DEFAULT_SLIPPAGE_BPS, Trade};
 
-use super::merchant::{Acting, MerchantOf, parse_percent};
+use super::merchant::{MerchantActionArgs, MerchantOf, parse_percent};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum Mode {
+pub(crate) enum FeeModeArg {
     /// Consumers trade at the rate, and you pay a fee on the volume with each statement.
     Settled,
     /// Consumers sell below the rate and buy above it, and you pay no fee.
@@ -78,15 +78,15 @@ pub(crate) enum ExchangeCommand {
         #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "30days")]
         valid: Duration,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// As a merchant, choose who pays for trades.
     #[command(after_help = "wmall exchange mode --key shop.key spread")]
     Mode {
         /// The fee mode.
-        mode: Mode,
+        mode: FeeModeArg,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Show what a trade would give or cost at the current rates.
     #[command(after_help = "wmall exchange quote TEA NOODLE --points 500")]
@@ -136,7 +136,7 @@ pub(crate) struct Quote {
     get: String,
 }
 
-async fn quote(
+async fn show_quote(
     context: &Context,
     chain: &ChainClient,
     sides: [MerchantOf; 2],
@@ -148,12 +148,12 @@ async fn quote(
     };
     let from = side(&sides[0]).await?;
     let to = side(&sides[1]).await?;
-    let first = from
+    let counted_program = from
         .or(to)
         .filter(|_| from != to)
         .ok_or_else(|| Failure::usage("a trade needs two different assets"))?;
 
-    let units = parse_amount(points, first.decimals)?;
+    let units = parse_amount(points, counted_program.decimals)?;
     let merchant = |side: Option<Program>| side.map(|side| side.merchant);
     let quoted = chain.quote(merchant(from), merchant(to), units).await?;
 
@@ -177,7 +177,7 @@ async fn quote(
     let show = |side: Option<Program>, units| {
         show_amount(units, side.map_or(POINT_DECIMALS, |side| side.decimals))
     };
-    let labels = Labels::of(chain, from.into_iter().chain(to).map(|side| side.asset)).await;
+    let labels = AssetLabels::fetch(chain, from.into_iter().chain(to).map(|side| side.asset)).await;
     let name = |side: Option<Program>| side.map_or("POINT".into(), |side| labels.name(side.asset));
 
     let quote = Quote {
@@ -196,7 +196,7 @@ pub(crate) async fn run(
 ) -> Outcome {
     match command {
         ExchangeCommand::Quote { from, to, points } => {
-            quote(context, chain, [from, to], &points).await
+            show_quote(context, chain, [from, to], &points).await
         }
         ExchangeCommand::Rate {
             price,
@@ -228,7 +228,7 @@ pub(crate) async fn run(
             Ok(())
         }
         ExchangeCommand::Mode { mode, acting } => {
-            let mode = if matches!(mode, Mode::Settled) {
+            let mode = if matches!(mode, FeeModeArg::Settled) {
                 FeeMode::Settled
             } else {
                 FeeMode::Spread

@@ -3,7 +3,7 @@
 use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
 use wmall_chain_runtime::queries;
 
-use super::merchant::{MerchantOf, parse_point, point};
+use super::merchant::{MerchantOf, format_point, parse_point};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -137,14 +137,14 @@ pub(crate) enum StaffCommand {
 const COLUMNS: &[&str] = &["id", "name", "roles", "status", "account"];
 
 /// Returns the frozen accounts. A member that is revoked can be frozen too.
-async fn frozen(chain: &ChainClient) -> Outcome<Vec<AccountId>> {
+async fn frozen_accounts(chain: &ChainClient) -> Outcome<Vec<AccountId>> {
     Ok(chain
         .query_if_known(queries::FrozenMembers {})
         .await?
         .unwrap_or_default())
 }
 
-fn row(member: &Member, frozen: &[AccountId]) -> Vec<String> {
+fn member_row(member: &Member, frozen: &[AccountId]) -> Vec<String> {
     let status = match member.status {
         Status::Revoked if frozen.contains(&member.account) => "revoked, frozen".into(),
         status => name_of(status),
@@ -194,19 +194,23 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
         }
         MemberCommand::Ls => {
             let fetch = async |from| Ok(chain.run_query(queries::Members { from }).await?);
-            let frozen = frozen(chain).await?;
+            let frozen = frozen_accounts(chain).await?;
             return Listing::new(context.format, COLUMNS)
-                .by_id(fetch, |one: &Member| one.id.into(), |one| row(one, &frozen))
+                .print_all_by_id(
+                    fetch,
+                    |one: &Member| one.id.into(),
+                    |one| member_row(one, &frozen),
+                )
                 .await;
         }
         MemberCommand::Show { member } => {
             let member = chain.member(&member.account(chain).await?).await?;
-            let frozen = frozen(chain).await?;
+            let frozen = frozen_accounts(chain).await?;
             return context.format.print(&member, |member| {
-                fields(COLUMNS.iter().copied().zip(row(member, &frozen)))
+                fields(COLUMNS.iter().copied().zip(member_row(member, &frozen)))
             });
         }
-        MemberCommand::Staff(command) => return staff(context, chain, command).await,
+        MemberCommand::Staff(command) => return run_staff_command(context, chain, command).await,
     };
 
     let account = args.member.account(chain).await?;
@@ -232,10 +236,10 @@ async fn warn_of_pending_key(chain: &ChainClient, account: &AccountId) {
     };
 
     let requests = found.unwrap_or_default().requests;
-    let of_council = requests
+    let council_request = requests
         .iter()
         .find(|request| request.by == wmall_ledger::council());
-    if let Some(due_ms) = of_council.and_then(|request| request.due_ms) {
+    if let Some(due_ms) = council_request.and_then(|request| request.due_ms) {
         eprintln!(
             "warning: the member's new key applies only at {}; {RISK}",
             time(due_ms)
@@ -243,7 +247,11 @@ async fn warn_of_pending_key(chain: &ChainClient, account: &AccountId) {
     }
 }
 
-async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) -> Outcome {
+async fn run_staff_command(
+    context: &Context,
+    chain: &ChainClient,
+    command: StaffCommand,
+) -> Outcome {
     match command {
         StaffCommand::Set {
             account,
@@ -308,7 +316,7 @@ async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) ->
                     if staff.right == Right::Till {
                         show_amount(units, decimals)
                     } else {
-                        point(units)
+                        format_point(units)
                     }
                 };
                 let used = if staff.day == today { staff.used } else { 0 };

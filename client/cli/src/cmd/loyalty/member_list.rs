@@ -7,7 +7,7 @@ use crate::cmd::chain::prelude::*;
 
 /// Maps each member number to the reference of one of that member's sales, if the file gives a
 /// reference.
-type Numbers = BTreeMap<String, Option<String>>;
+type MemberNumbers = BTreeMap<String, Option<String>>;
 
 fn unquoted(cell: &str) -> &str {
     wmall_chain_api::normalise_id(cell).trim_matches('"').trim()
@@ -27,9 +27,9 @@ fn split_line(line: &str) -> Result<Option<(String, String)>, String> {
     Ok((!cells.is_empty() && !is_header).then(|| (number.into(), reference.into())))
 }
 
-fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
-    let till = wmall_till::Profile::default();
-    let mut numbers = Numbers::new();
+fn parse_numbers(text: &str, has_references: bool) -> Result<MemberNumbers, String> {
+    let profile = wmall_till::Profile::default();
+    let mut numbers = MemberNumbers::new();
     for line in text.split(['\n', '\r']).map(|line| line.trim_matches(' ')) {
         let cells = match has_references {
             true => split_line(line)?,
@@ -42,14 +42,14 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
 
         let number = parse_member(&number).map_err(|why| format!("{line:?}: {why}"))?;
         let is_full_width = number.contains(|digit| ('０'..='９').contains(&digit));
-        let known = numbers.entry(number.clone()).or_default();
+        let known_reference = numbers.entry(number.clone()).or_default();
         if reference.is_empty() {
             continue;
         }
 
         // A member's card can move to the new secret only once, so reject any line that may have
         // the wrong number.
-        if till.member(&number)?.is_none() {
+        if profile.member(&number)?.is_none() {
             return Err(format!("{line:?}: the number stands for a guest"));
         }
         if is_full_width {
@@ -57,7 +57,7 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
                 "{line:?}: the number has full-width digits, which a till does not send"
             ));
         }
-        if *known.get_or_insert_with(|| reference.clone()) != reference {
+        if *known_reference.get_or_insert_with(|| reference.clone()) != reference {
             return Err(format!(
                 "{line:?}: another line has a different sale for this number"
             ));
@@ -69,7 +69,7 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
 
 /// Reads one member number per line. With `has_references`, each number may be followed by the
 /// reference of a sale.
-pub(super) fn read_numbers(file: &Path, has_references: bool) -> Outcome<Numbers> {
+pub(super) fn read_numbers(file: &Path, has_references: bool) -> Outcome<MemberNumbers> {
     let text = wmall_runtime::text::read(file)
         .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
 
@@ -80,15 +80,15 @@ pub(super) fn read_numbers(file: &Path, has_references: bool) -> Outcome<Numbers
     let numbers =
         parse_numbers(&text, has_references).map_err(|why| Failure::usage(why).hint(hint))?;
 
-    let bare = Vec::from_iter(
+    let without_reference = Vec::from_iter(
         numbers
             .iter()
             .filter(|(_, sale)| has_references && sale.is_none()),
     );
-    if let Some((first, _)) = bare.first() {
+    if let Some((first, _)) = without_reference.first() {
         eprintln!(
             "warning: {} line(s), such as {first:?}, have no reference and move no card",
-            bare.len()
+            without_reference.len()
         );
     }
 
@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn spreadsheet_variations_read_like_the_clean_file() {
-        let clean = Numbers::from([("1001".into(), Some("rc-1".into())), ("1002".into(), None)]);
+        let clean =
+            MemberNumbers::from([("1001".into(), Some("rc-1".into())), ("1002".into(), None)]);
         for text in [
             "1001,rc-1\n1002",
             "sep=;\r\n1001;rc-1;\r\n;;\r\n1002;;\r\n",

@@ -11,7 +11,7 @@ use crate::cmd::chain::prelude::*;
 #[derive(Debug, Clone)]
 pub(crate) enum MerchantOf {
     Symbol(String),
-    Account(AccountOf),
+    Account(AccountArg),
 }
 
 impl std::str::FromStr for MerchantOf {
@@ -28,7 +28,7 @@ impl MerchantOf {
     pub(crate) async fn account(&self, chain: &ChainClient) -> Outcome<AccountId> {
         match self {
             Self::Symbol(symbol) => Ok(chain.merchant_by_symbol(symbol).await?),
-            Self::Account(account) => id_of(account.clone()),
+            Self::Account(account) => account_id_of(account.clone()),
         }
     }
 
@@ -69,7 +69,7 @@ pub(crate) async fn program_of(
 
 /// The options of a command that a merchant or its staff signs.
 #[derive(Debug, Args)]
-pub(crate) struct Acting {
+pub(crate) struct MerchantActionArgs {
     /// Symbol of the merchant's points, or its address. [default: the account of --key]
     #[arg(long, env = "WMALL_MERCHANT")]
     merchant: Option<MerchantOf>,
@@ -77,7 +77,7 @@ pub(crate) struct Acting {
     pub(crate) execute: ExecuteArgs,
 }
 
-impl Acting {
+impl MerchantActionArgs {
     pub(crate) fn key(&self) -> Outcome<KeyFile> {
         self.execute.key()
     }
@@ -102,12 +102,12 @@ pub(crate) struct SecretArgs {
 impl SecretArgs {
     /// Returns the member secret, after checking it against the fingerprint in the merchant's
     /// points program.
-    pub(crate) fn checked(
+    pub(crate) fn load_verified(
         &self,
         program: &Program,
         key: Option<&KeyFile>,
     ) -> Outcome<MemberSecret> {
-        self.given(key)?.filter(|secret| secret.fingerprint() == program.fingerprint).ok_or_else(|| {
+        self.load_unverified(key)?.filter(|secret| secret.fingerprint() == program.fingerprint).ok_or_else(|| {
             let why = match &self.member_secret {
                 Some(file) => format!("{} is not this merchant's member secret", file.display()),
                 None => "member numbers need the merchant's key or its member secret, and after `points rotate-secret` \
@@ -121,7 +121,7 @@ impl SecretArgs {
     }
 
     /// Loads the secret from `--member-secret`, or else derives it from `key`.
-    pub(crate) fn given(&self, key: Option<&KeyFile>) -> Outcome<Option<MemberSecret>> {
+    pub(crate) fn load_unverified(&self, key: Option<&KeyFile>) -> Outcome<Option<MemberSecret>> {
         let saved = self
             .member_secret
             .as_deref()
@@ -154,7 +154,7 @@ pub(crate) fn parse_percent(text: &str) -> Result<u16, String> {
 }
 
 /// Formats units of POINT.
-pub(crate) fn point(units: impl Into<i128>) -> String {
+pub(crate) fn format_point(units: impl Into<i128>) -> String {
     let units = units.into();
     let sign = if units < 0 { "-" } else { "" };
     format!(

@@ -10,7 +10,7 @@ use wmall_chain_runtime::settlement::obstacle;
 
 use super::connector::{self, ConnectorCommand};
 use super::customers::{self, CustomerCommand};
-use super::merchant::{MerchantOf, SecretArgs, point};
+use super::merchant::{MerchantOf, SecretArgs, format_point};
 use super::till::{self, ImportArgs};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
@@ -113,7 +113,7 @@ impl From<Posted> for ShownRate {
 /// A merchant's points. Quantities are decimal strings with the decimals of the points, or of POINT.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "MerchantPoints")]
-pub(crate) struct Shown {
+pub(crate) struct MerchantPoints {
     symbol: String,
     asset: u32,
     merchant: AccountId,
@@ -143,8 +143,8 @@ pub(crate) struct Shown {
     liability: Option<wmall_chain_runtime::settlement::Liability>,
 }
 
-impl Shown {
-    async fn of(
+impl MerchantPoints {
+    async fn fetch(
         chain: &ChainClient,
         Program {
             merchant,
@@ -184,9 +184,9 @@ impl Shown {
                 .filter(|next| next.from_ms > now)
                 .map(Into::into),
             mode: rate.map(|rate| rate.mode),
-            deposit: deposit.map(|deposit| point(deposit.open.closing)),
-            required: deposit.map(|deposit| point(deposit.required.max(cover))),
-            excess: deposit.map(|deposit| point(deposit.excess_over(cover))),
+            deposit: deposit.map(|deposit| format_point(deposit.open.closing)),
+            required: deposit.map(|deposit| format_point(deposit.required.max(cover))),
+            excess: deposit.map(|deposit| format_point(deposit.excess_over(cover))),
             cover_by_ms: deposit.and_then(|deposit| deposit.cover_by_ms),
             blocked,
             liability,
@@ -220,7 +220,7 @@ impl Shown {
         } else {
             "valid until"
         };
-        let of_point =
+        let with_point_unit =
             |amount: &Option<String>| amount.as_ref().map(|amount| format!("{amount} POINT"));
 
         let all = [
@@ -264,7 +264,7 @@ impl Shown {
             ),
             (
                 "liability",
-                of_point(&self.liability.map(|owed| point(owed.value))),
+                with_point_unit(&self.liability.map(|owed| format_point(owed.value))),
             ),
             (
                 "claims until",
@@ -272,9 +272,9 @@ impl Shown {
                     .and_then(|owed| owed.claim_until_ms)
                     .map(time),
             ),
-            ("deposit", of_point(&self.deposit)),
-            ("required", of_point(&self.required)),
-            ("excess", of_point(&self.excess)),
+            ("deposit", with_point_unit(&self.deposit)),
+            ("required", with_point_unit(&self.required)),
+            ("excess", with_point_unit(&self.excess)),
             (
                 "shortfall",
                 self.cover_by_ms
@@ -294,7 +294,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
     let fetch = async |from| {
         let page: Vec<Program> = chain.run_query(queries::Programs { from }).await?;
         stream::iter(page)
-            .map(|program| Shown::of(chain, program))
+            .map(|program| MerchantPoints::fetch(chain, program))
             .buffered(4)
             .try_collect()
             .await
@@ -302,7 +302,11 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
 
     let columns = &["symbol", "merchant", "rate", "fee mode", "supply", "awards"];
     Listing::new(context.format, columns)
-        .by_id(fetch, |shown: &Shown| shown.asset.into(), Shown::row)
+        .print_all_by_id(
+            fetch,
+            |shown: &MerchantPoints| shown.asset.into(),
+            MerchantPoints::row,
+        )
         .await
 }
 
@@ -353,8 +357,8 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
         PointsCommand::Show { merchant } => {
             let chain = context.chain()?;
             context.format.print(
-                &Shown::of(&chain, merchant.program(&chain).await?).await?,
-                Shown::describe,
+                &MerchantPoints::fetch(&chain, merchant.program(&chain).await?).await?,
+                MerchantPoints::describe,
             )
         }
         PointsCommand::Customer(command) => {
@@ -363,13 +367,13 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
         PointsCommand::Import(args) => till::import(context, args).await,
         PointsCommand::Connector(command) => connector::run(context, command).await,
         PointsCommand::Secret { sign, out } => {
-            let key = load(&sign.key)?;
+            let key = load_key_file(&sign.key)?;
             let chain = context.chain()?;
 
             // Check the secret before saving it: any key but the merchant's derives a secret that
             // matches no member number.
             SecretArgs::default()
-                .checked(&chain.points(&key.account()).await?, Some(&key))?
+                .load_verified(&chain.points(&key.account()).await?, Some(&key))?
                 .save(&out)
                 .map_err(|e| Failure::local("cannot save the secret", &e))?;
 

@@ -6,7 +6,7 @@ use wmall_chain_runtime::reserve::{Act, Backing, Gateway, Valued, Withdrawal};
 use wmall_client::Trade;
 
 use super::exchange::TradeArgs;
-use super::merchant::{MerchantOf, parse_percent, parse_point, point};
+use super::merchant::{MerchantOf, format_point, parse_percent, parse_point};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
 
@@ -70,7 +70,7 @@ pub(crate) enum ReserveCommand {
     Withdraw {
         /// Address of the gateway; `wmall reserve show` lists them.
         #[arg(value_parser = parse_account)]
-        gateway: AccountOf,
+        gateway: AccountArg,
         #[command(flatten)]
         money: MoneyArgs,
     },
@@ -79,10 +79,10 @@ pub(crate) enum ReserveCommand {
     Withdrawals {
         /// Address or key file of the gateway.
         #[arg(value_parser = parse_account)]
-        gateway: AccountOf,
+        gateway: AccountArg,
         /// List only this holder's withdrawals, as its own token may. An address or a key file.
         #[arg(long, value_parser = parse_account)]
-        holder: Option<AccountOf>,
+        holder: Option<AccountArg>,
     },
     /// As a gateway, burn the POINT of a withdrawal. Send the money once this has succeeded.
     #[command(after_help = "wmall reserve pay --key gateway.key 1")]
@@ -105,7 +105,7 @@ pub(crate) enum ReserveCommand {
     Cancel {
         /// Address or key file of the gateway.
         #[arg(value_parser = parse_account)]
-        gateway: AccountOf,
+        gateway: AccountArg,
         /// Id of the withdrawal.
         withdrawal: u64,
         #[command(flatten)]
@@ -198,12 +198,12 @@ pub(crate) enum ReserveCommand {
     },
 }
 
-fn describe(backing: &Backing, labels: &Labels) -> String {
+fn describe(backing: &Backing, labels: &AssetLabels) -> String {
     let gateway = |gateway: &Gateway| {
         vec![
             gateway.account.address(),
-            point(gateway.attested),
-            point(gateway.pending),
+            format_point(gateway.attested),
+            format_point(gateway.pending),
         ]
     };
     let holding = |Valued { listing, value }: &Valued| {
@@ -215,9 +215,9 @@ fn describe(backing: &Backing, labels: &Labels) -> String {
         };
         vec![
             labels.show(listing.asset, listing.points),
-            point(*value),
-            point(listing.minted),
-            point(listing.ceiling),
+            format_point(*value),
+            format_point(listing.minted),
+            format_point(listing.ceiling),
             format!("{haircut}%"),
             state.into(),
         ]
@@ -230,7 +230,7 @@ fn describe(backing: &Backing, labels: &Labels) -> String {
     ];
     format!(
         "{}\n{}\n\n{}",
-        fields(totals.map(|(name, units)| (name, format!("{} POINT", point(units))))),
+        fields(totals.map(|(name, units)| (name, format!("{} POINT", format_point(units))))),
         table(
             &["gateway", "attested", "being withdrawn"],
             backing.gateways.iter().map(gateway)
@@ -265,7 +265,8 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
         .query_if_known(queries::UnreachableGateways {})
         .await?
         .unwrap_or_default();
-    let labels = Labels::of(chain, backing.basket.iter().map(|held| held.listing.asset)).await;
+    let labels =
+        AssetLabels::fetch(chain, backing.basket.iter().map(|held| held.listing.asset)).await;
 
     context.format.print(
         &ShownBacking {
@@ -276,7 +277,7 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
             let warning = |gateway: &Gateway| {
                 format!(
                     "\n\n{} POINT are out of reach: the gateway {} may not pay out",
-                    point(gateway.attested),
+                    format_point(gateway.attested),
                     gateway.account.address()
                 )
             };
@@ -286,14 +287,14 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
     )
 }
 
-async fn withdrawals(
+async fn list_withdrawals(
     context: &Context,
     chain: &ChainClient,
-    gateway: AccountOf,
-    holder: Option<AccountOf>,
+    gateway: AccountArg,
+    holder: Option<AccountArg>,
 ) -> Outcome {
-    let holder = holder.map(id_of).transpose()?;
-    let gateway = chain.member(&id_of(gateway)?).await?.account;
+    let holder = holder.map(account_id_of).transpose()?;
+    let gateway = chain.member(&account_id_of(gateway)?).await?.account;
 
     let fetch = async |from| {
         Ok(chain
@@ -315,8 +316,8 @@ async fn withdrawals(
         let reference = reference.escape_debug().to_string();
         vec![
             id.to_string(),
-            point(*units),
-            point(*fee),
+            format_point(*units),
+            format_point(*fee),
             time(*until_ms),
             reference,
             holder.address(),
@@ -325,7 +326,7 @@ async fn withdrawals(
 
     let columns = &["id", "amount", "fee", "deadline", "reference", "holder"];
     Listing::new(context.format, columns)
-        .by_id(fetch, |open: &Withdrawal| open.id, row)
+        .print_all_by_id(fetch, |open: &Withdrawal| open.id, row)
         .await
 }
 
@@ -355,7 +356,7 @@ pub(crate) async fn run(
             return propose(context, chain, act.body(), &out).await;
         }
         ReserveCommand::Withdrawals { gateway, holder } => {
-            return withdrawals(context, chain, gateway, holder).await;
+            return list_withdrawals(context, chain, gateway, holder).await;
         }
         ReserveCommand::Attest {
             account,
@@ -383,7 +384,7 @@ pub(crate) async fn run(
                 },
         } => (
             Act::Withdraw {
-                gateway: id_of(gateway)?,
+                gateway: account_id_of(gateway)?,
                 units: amount,
                 reference,
             },
@@ -476,7 +477,7 @@ pub(crate) async fn run(
             execute,
         } => (
             Act::Cancel {
-                gateway: id_of(gateway)?,
+                gateway: account_id_of(gateway)?,
                 withdrawal,
             },
             execute,

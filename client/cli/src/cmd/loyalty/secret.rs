@@ -129,40 +129,44 @@ async fn move_cards(
 }
 
 pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateArgs) -> Outcome {
-    let key = load(&args.sign.key)?;
+    let key = load_key_file(&args.sign.key)?;
     let numbers = read_numbers(&args.members, args.lost_secret)?;
     let program = chain.points(&key.account()).await?;
 
     let failed = |error: &dyn std::error::Error| {
         Failure::local("cannot use the file of the new secret", error)
     };
-    let new = match args.out.exists() {
+    let new_secret = match args.out.exists() {
         true => MemberSecret::load(&args.out).map_err(|error| failed(&error))?,
         false => MemberSecret::of(&KeyFile::generate().map_err(|error| failed(&error))?),
     };
 
-    let has_cards = unlisted(chain, &key.account(), std::iter::empty())
+    let has_cards = describe_unlisted_cards(chain, &key.account(), std::iter::empty())
         .await?
         .is_some();
-    let old = match args.secret.given(Some(&key))? {
+    let old_secret = match args.secret.load_unverified(Some(&key))? {
         _ if args.lost_secret => None,
-        Some(old) if new.fingerprint() == program.fingerprint => Some(old),
-        _ if !has_cards => args.secret.checked(&program, Some(&key)).ok(),
-        _ => Some(args.secret.checked(&program, Some(&key)).map_err(|wrong| {
-            wrong.hint(
+        Some(old) if new_secret.fingerprint() == program.fingerprint => Some(old),
+        _ if !has_cards => args.secret.load_verified(&program, Some(&key)).ok(),
+        _ => Some(
+            args.secret
+                .load_verified(&program, Some(&key))
+                .map_err(|wrong| {
+                    wrong.hint(
                 "pass the current secret as --member-secret or, if it is lost, add --lost-secret",
             )
-        })?),
+                })?,
+        ),
     };
-    if old
+    if old_secret
         .as_ref()
-        .is_some_and(|old| old.fingerprint() == new.fingerprint())
+        .is_some_and(|old| old.fingerprint() == new_secret.fingerprint())
     {
         return Err(Failure::usage("-O names the current secret").hint("choose a new file"));
     }
 
-    let rotation = match old {
-        None if new.fingerprint() == program.fingerprint => {
+    let rotation = match old_secret {
+        None if new_secret.fingerprint() == program.fingerprint => {
             rotation_height(chain, &key.account()).await?
         }
         _ => None,
@@ -171,7 +175,7 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     let mut moves = Vec::new();
     let mut owners = std::collections::BTreeMap::new();
     for (number, reference) in &numbers {
-        let from = match (&old, reference) {
+        let from = match (&old_secret, reference) {
             (Some(old), _) => old.exact_member(number),
             (None, Some(reference)) => {
                 card_of_sale(chain, &key.account(), reference, rotation).await?
@@ -193,13 +197,13 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         moves.push(CardMove {
             number,
             from,
-            to: new.exact_member(number),
+            to: new_secret.exact_member(number),
         });
     }
 
     // Save the new secret before it takes effect, so that an interrupted run can continue.
     if !args.out.exists() {
-        new.save(&args.out).map_err(|error| failed(&error))?;
+        new_secret.save(&args.out).map_err(|error| failed(&error))?;
     }
 
     // With no cards to move, one empty batch still replaces the secret.
@@ -207,16 +211,16 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         .chunks(MAX_ENTRIES)
         .chain(moves.is_empty().then_some(&[][..]))
     {
-        move_cards(chain, &key, &new, batch).await?;
+        move_cards(chain, &key, &new_secret, batch).await?;
     }
 
-    let rest = unlisted(
+    let rest = describe_unlisted_cards(
         chain,
         &key.account(),
-        numbers.keys().map(|number| new.exact_member(number)),
+        numbers.keys().map(|number| new_secret.exact_member(number)),
     )
     .await?;
-    if old.is_none() {
+    if old_secret.is_none() {
         let rest = rest.map(|rest| {
             format!(". {rest}. Add a sale of each further customer, and run the command again")
         });
@@ -247,7 +251,7 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
 
 /// Describes the points, debts and wallet links on the merchant's member cards other than `moved`.
 /// Returns `None` if there are none.
-async fn unlisted(
+async fn describe_unlisted_cards(
     chain: &ChainClient,
     merchant: &AccountId,
     moved: impl Iterator<Item = MemberId>,

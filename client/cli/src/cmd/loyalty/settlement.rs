@@ -8,15 +8,15 @@ use wmall_chain_runtime::settlement::{Act, Deposit, Statement};
 use wmall_client::StatementProof;
 use wmall_ledger::{decode, encode};
 
-use super::merchant::{Acting, MerchantOf, parse_point};
-use super::statement::Shown;
+use super::merchant::{MerchantActionArgs, MerchantOf, parse_point};
+use super::statement::ShownSettlement;
 use crate::cmd::chain::prelude::*;
 
 /// The first bytes of a proof file.
-const PROOF: &[u8] = b"wmall statement proof 1\n";
+const PROOF_MAGIC: &[u8] = b"wmall statement proof 1\n";
 
 #[derive(Debug, Args)]
-pub(crate) struct MoveArgs {
+pub(crate) struct DepositTransferArgs {
     /// Amount of POINT, such as 12.50.
     #[arg(long, value_parser = parse_point)]
     amount: u64,
@@ -24,17 +24,17 @@ pub(crate) struct MoveArgs {
     #[arg(long, value_name = "TEXT")]
     reference: Option<String>,
     #[command(flatten)]
-    acting: Acting,
+    acting: MerchantActionArgs,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SettlementCommand {
     /// Pay POINT from your account into the merchant's deposit. The first payment starts its first period.
     #[command(after_help = "wmall settlement deposit --key shop.key --amount 5000")]
-    Deposit(MoveArgs),
+    Deposit(DepositTransferArgs),
     /// Pay POINT from the excess of the deposit to the merchant's account.
     #[command(after_help = "wmall settlement withdraw --key shop.key --amount 100")]
-    Withdraw(MoveArgs),
+    Withdraw(DepositTransferArgs),
     /// List a merchant's statements, as one validator reports them.
     #[command(after_help = "wmall settlement ls TEA")]
     Ls {
@@ -84,7 +84,7 @@ pub(crate) enum SettlementCommand {
         #[arg(long, value_name = "TEXT")]
         reason: String,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// List up to 256 statements that wait for an arbiter.
     #[command(after_help = "wmall settlement disputes")]
@@ -112,7 +112,10 @@ pub(crate) enum SettlementCommand {
 
 /// Returns a merchant's member record and deposit. Fails if the merchant has not made a deposit
 /// yet.
-async fn joined(chain: &ChainClient, merchant: &MerchantOf) -> Outcome<(Member, Deposit)> {
+async fn member_and_deposit(
+    chain: &ChainClient,
+    merchant: &MerchantOf,
+) -> Outcome<(Member, Deposit)> {
     let member = chain.member(&merchant.account(chain).await?).await?;
     let missing = || {
         Failure::check("not_found", "the merchant has no statements")
@@ -123,9 +126,9 @@ async fn joined(chain: &ChainClient, merchant: &MerchantOf) -> Outcome<(Member, 
 }
 
 async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
-    let (member, deposit) = joined(chain, merchant).await?;
+    let (member, deposit) = member_and_deposit(chain, merchant).await?;
 
-    let mut listing = Listing::new(context.format, Shown::COLUMNS);
+    let mut listing = Listing::new(context.format, ShownSettlement::COLUMNS);
     let mut from = 1;
     while from < deposit.open.number {
         let query = queries::Statements {
@@ -135,11 +138,17 @@ async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
         let mut page: Vec<Statement> = chain.run_query(query).await?;
         page.retain(|statement| (from..deposit.open.number).contains(&statement.period.number));
 
-        listing.page(&Vec::from_iter(page.iter().map(Shown::from)), Shown::row)?;
+        listing.page(
+            &Vec::from_iter(page.iter().map(ShownSettlement::from)),
+            ShownSettlement::row,
+        )?;
         from = page.last().map_or(u32::MAX, |last| last.period.number + 1);
     }
 
-    listing.page(&[Shown::from(&deposit.open)], Shown::row)?;
+    listing.page(
+        &[ShownSettlement::from(&deposit.open)],
+        ShownSettlement::row,
+    )?;
     listing.end()
 }
 
@@ -148,7 +157,7 @@ fn proof_path(file: &Path) -> PathBuf {
 }
 
 /// Renders a statement in the format that the file's name calls for.
-fn render(file: &Path, shown: &Shown) -> Outcome<Vec<u8>> {
+fn render(file: &Path, shown: &ShownSettlement) -> Outcome<Vec<u8>> {
     let rendered = match file
         .extension()
         .unwrap_or_default()
@@ -177,7 +186,7 @@ async fn export(
     with_points: bool,
     out: &Path,
 ) -> Outcome {
-    let (member, Deposit { open, .. }) = joined(chain, merchant).await?;
+    let (member, Deposit { open, .. }) = member_and_deposit(chain, merchant).await?;
     let period = period.unwrap_or(open.number.saturating_sub(1).max(1));
     if period >= open.number {
         let hint = format!(
@@ -191,12 +200,15 @@ async fn export(
     }
 
     let proof = chain.statement_proof(&member, period).await?;
-    let of_points = if with_points {
+    let liability_proof = if with_points {
         chain.liability_proof(&member, period).await?
     } else {
         None
     };
-    let content = render(out, &proven(chain.genesis(), &proof, of_points.as_ref())?.0)?;
+    let content = render(
+        out,
+        &verify_statement(chain.genesis(), &proof, liability_proof.as_ref())?.0,
+    )?;
 
     if out.is_file() && !proof_path(out).exists() {
         return Err(Failure::usage(format!(
@@ -208,9 +220,9 @@ async fn export(
     replace(
         &proof_path(out),
         &[
-            PROOF,
+            PROOF_MAGIC,
             &encode(&proof),
-            &of_points.as_ref().map(encode).unwrap_or_default(),
+            &liability_proof.as_ref().map(encode).unwrap_or_default(),
         ]
         .concat(),
     )?;
@@ -239,22 +251,24 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
     let corrupt = |why: String| {
         Failure::check("corrupt", why).hint("get the original files, or export the statement again")
     };
-    let with_points = |bytes: &[u8]| {
+    let decode_with_liability = |bytes: &[u8]| {
         decode(bytes)
             .ok()
-            .map(|(proof, of_points)| (proof, Some(of_points)))
+            .map(|(proof, liability_proof)| (proof, Some(liability_proof)))
     };
     let proof: Option<(StatementProof, Option<StatementProof>)> = read(&proof_path(file))?
-        .strip_prefix(PROOF)
-        .and_then(|bytes| with_points(bytes).or_else(|| Some((decode(bytes).ok()?, None))));
-    let (proof, of_points) = proof.ok_or_else(|| {
+        .strip_prefix(PROOF_MAGIC)
+        .and_then(|bytes| {
+            decode_with_liability(bytes).or_else(|| Some((decode(bytes).ok()?, None)))
+        });
+    let (proof, liability_proof) = proof.ok_or_else(|| {
         corrupt(format!(
             "{} is not a statement's proof",
             proof_path(file).display()
         ))
     })?;
 
-    let (shown, height) = proven(&genesis, &proof, of_points.as_ref())
+    let (shown, height) = verify_statement(&genesis, &proof, liability_proof.as_ref())
         .map_err(|error| corrupt(format!("the proof is not valid for this chain: {error}")))?;
 
     let expected = String::from_utf8_lossy(&render(file, &shown)?)
@@ -275,7 +289,7 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
     }
 
     context.confirm(format!("verified: the statement is as of block {height}"));
-    context.format.print(&shown, Shown::describe)
+    context.format.print(&shown, ShownSettlement::describe)
 }
 
 pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcome {
@@ -296,14 +310,14 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
             return export(context, chain, &merchant, period, points, &out).await;
         }
         SettlementCommand::Show { merchant, period } => {
-            let (member, Deposit { mut open, .. }) = joined(chain, &merchant).await?;
+            let (member, Deposit { mut open, .. }) = member_and_deposit(chain, &merchant).await?;
             let shown = match period.filter(|period| *period != open.number) {
                 Some(period) => {
-                    let of_points = chain.liability_proof(&member, period).await?;
-                    proven(
+                    let liability_proof = chain.liability_proof(&member, period).await?;
+                    verify_statement(
                         chain.genesis(),
                         &chain.statement_proof(&member, period).await?,
-                        of_points.as_ref(),
+                        liability_proof.as_ref(),
                     )?
                     .0
                 }
@@ -315,27 +329,29 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
                         })
                         .await;
                     open.lines.extend(sales.unwrap_or_default());
-                    Shown::from(&open).with(chain.liability(&member).await.ok().flatten())
+                    ShownSettlement::from(&open)
+                        .with_liability(chain.liability(&member).await.ok().flatten())
                 }
             };
 
-            return context.format.print(&shown, Shown::describe);
+            return context.format.print(&shown, ShownSettlement::describe);
         }
         SettlementCommand::Disputes => {
-            let open: Vec<Statement> = chain.run_query(queries::DisputedStatements {}).await?;
-            let row = |(shown, statement): (&Shown, &Statement)| {
+            let disputed: Vec<Statement> = chain.run_query(queries::DisputedStatements {}).await?;
+            let row = |(shown, statement): (&ShownSettlement, &Statement)| {
                 [shown.row(), vec![statement.period.merchant.address()]].concat()
             };
-            return context
-                .format
-                .print(&Vec::from_iter(open.iter().map(Shown::from)), |all| {
+            return context.format.print(
+                &Vec::from_iter(disputed.iter().map(ShownSettlement::from)),
+                |all| {
                     table(
-                        &[Shown::COLUMNS, &["account"]].concat(),
-                        all.iter().zip(&open).map(row),
+                        &[ShownSettlement::COLUMNS, &["account"]].concat(),
+                        all.iter().zip(&disputed).map(row),
                     )
-                });
+                },
+            );
         }
-        SettlementCommand::Deposit(MoveArgs {
+        SettlementCommand::Deposit(DepositTransferArgs {
             amount,
             reference,
             acting,
@@ -351,7 +367,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
                 acting.execute,
             )
         }
-        SettlementCommand::Withdraw(MoveArgs {
+        SettlementCommand::Withdraw(DepositTransferArgs {
             amount,
             reference,
             acting,
@@ -401,14 +417,17 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
 
 /// Verifies the proof of a closed statement, and the proof of its points liability if given.
 /// Returns the statement and the height of its proof.
-fn proven(
+fn verify_statement(
     genesis: &wmall_ledger::Genesis,
     proof: &StatementProof,
-    of_points: Option<&StatementProof>,
-) -> Result<(Shown, u64), wmall_client::ChainError> {
+    liability_proof: Option<&StatementProof>,
+) -> Result<(ShownSettlement, u64), wmall_client::ChainError> {
     let (statement, height) = proof.verify(genesis)?;
-    let liability = of_points
-        .map(|of_points| proof.verify_liability(genesis, of_points))
+    let liability = liability_proof
+        .map(|liability_proof| proof.verify_liability(genesis, liability_proof))
         .transpose()?;
-    Ok((Shown::from(&statement).with(liability), height))
+    Ok((
+        ShownSettlement::from(&statement).with_liability(liability),
+        height,
+    ))
 }

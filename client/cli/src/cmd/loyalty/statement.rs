@@ -6,13 +6,13 @@
 use wmall_chain_runtime::settlement::{Liability, LineKind, Period, Statement};
 use wmall_till::{inert, spreadsheet};
 
-use super::merchant::point;
+use super::merchant::format_point;
 use crate::cmd::chain::prelude::*;
 
 /// The sum of a period's movements of one kind.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ShownSettlementLine")]
-struct Line {
+struct ShownSettlementLine {
     kind: LineKind,
     count: u64,
     /// Negative for a debit.
@@ -22,7 +22,7 @@ struct Line {
 /// A merchant's statement. Amounts are decimal strings in POINT.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ShownSettlement")]
-pub(crate) struct Shown {
+pub(crate) struct ShownSettlement {
     merchant: AccountId,
     name: String,
     period: u32,
@@ -31,7 +31,7 @@ pub(crate) struct Shown {
     from_ms: u64,
     until_ms: u64,
     opening: String,
-    lines: Vec<Line>,
+    lines: Vec<ShownSettlementLine>,
     closing: String,
     /// Points bought, less points sold and the fee.
     net: String,
@@ -49,12 +49,12 @@ pub(crate) struct Shown {
     liability: Option<Liability>,
 }
 
-impl From<&Period> for Shown {
+impl From<&Period> for ShownSettlement {
     fn from(period: &Period) -> Self {
-        let lines = period.lines.iter().map(|line| Line {
+        let lines = period.lines.iter().map(|line| ShownSettlementLine {
             kind: line.kind,
             count: line.count,
-            amount: point(line.signed()),
+            amount: format_point(line.signed()),
         });
 
         Self {
@@ -64,10 +64,10 @@ impl From<&Period> for Shown {
             state: "open",
             from_ms: period.from_ms,
             until_ms: period.until_ms,
-            opening: point(period.opening),
+            opening: format_point(period.opening),
             lines: lines.collect(),
-            closing: point(period.closing),
-            net: point(period.net()),
+            closing: format_point(period.closing),
+            net: format_point(period.net()),
             hash: None,
             pay_at_ms: None,
             paid: None,
@@ -79,7 +79,7 @@ impl From<&Period> for Shown {
     }
 }
 
-impl From<&Statement> for Shown {
+impl From<&Statement> for ShownSettlement {
     fn from(
         Statement {
             period,
@@ -100,16 +100,16 @@ impl From<&Statement> for Shown {
             },
             hash: Some(Hex(*hash)),
             pay_at_ms: paid.is_none().then_some(*pay_at_ms),
-            paid: paid.map(point),
+            paid: paid.map(format_point),
             dispute: dispute.clone(),
             ruling: ruling.as_ref().map(|ruling| ruling.reason.clone()),
-            refund: ruling.as_ref().map(|ruling| point(ruling.refund)),
+            refund: ruling.as_ref().map(|ruling| format_point(ruling.refund)),
             ..period.into()
         }
     }
 }
 
-impl Shown {
+impl ShownSettlement {
     pub(crate) const COLUMNS: &[&str] = &[
         "merchant", "period", "from", "until", "net", "state", "dispute",
     ];
@@ -148,7 +148,7 @@ impl Shown {
             .into_iter()
             .chain(lines)
             .chain(totals)
-            .chain(self.points())
+            .chain(self.liability_rows())
     }
 
     fn notes(&self) -> impl Iterator<Item = (&'static str, String)> {
@@ -191,7 +191,7 @@ impl Shown {
             "merchant", "name", "period", "from", "until", "item", "count", "amount", "text",
         ])?;
 
-        let start = [
+        let common_cells = [
             self.merchant.address(),
             inert(&self.name),
             self.period.to_string(),
@@ -205,19 +205,19 @@ impl Shown {
             self.notes()
                 .map(|(item, text)| vec![item.into(), String::new(), String::new(), inert(&text)]),
         ) {
-            out.write_record(start.iter().chain(&row))?;
+            out.write_record(common_cells.iter().chain(&row))?;
         }
 
         out.into_inner().map_err(csv::IntoInnerError::into_error)
     }
 
-    pub(crate) fn with(self, liability: Option<Liability>) -> Self {
+    pub(crate) fn with_liability(self, liability: Option<Liability>) -> Self {
         Self { liability, ..self }
     }
 
     /// Returns the rows for the points liability: each movement, with its base units in the count
     /// column, and then the liability and its cover in POINT.
-    fn points(&self) -> Vec<Vec<String>> {
+    fn liability_rows(&self) -> Vec<Vec<String>> {
         let Some(owed) = self.liability else {
             return Vec::new();
         };
@@ -226,7 +226,7 @@ impl Shown {
             .movements()
             .map(|(item, units)| vec![format!("units_{item}"), units.to_string(), String::new()]);
         let values = [("liability", owed.value), ("cover", owed.cover)]
-            .map(|(item, units)| vec![item.into(), String::new(), point(units)]);
+            .map(|(item, units)| vec![item.into(), String::new(), format_point(units)]);
         units.into_iter().chain(values).collect()
     }
 }

@@ -12,7 +12,7 @@ use wmall_till::{
 use super::merchant::{MerchantOf, SecretArgs, program_of};
 use crate::cmd::chain::prelude::*;
 
-const AGAIN: &str = "run the same command again; rows that are recorded will not count twice";
+const RETRY_HINT: &str = "run the same command again; rows that are recorded will not count twice";
 
 /// The options that the importer and the connector share.
 #[derive(Debug, Args)]
@@ -42,10 +42,10 @@ impl SourceArgs {
 
 /// Format options for a file whose decimal mark, encoding or sheet cannot be detected.
 #[derive(Debug, Args)]
-pub(crate) struct FileArgs {
+pub(crate) struct FileFormatArgs {
     /// Decimal mark of the numbers. [default: detected]
     #[arg(long, value_name = "MARK")]
-    decimal: Option<Mark>,
+    decimal: Option<DecimalMarkArg>,
     /// Encoding of a CSV file, such as utf-8, gbk, big5 or windows-1252. [default: detected]
     #[arg(long, value_name = "NAME")]
     encoding: Option<Encoding>,
@@ -54,7 +54,7 @@ pub(crate) struct FileArgs {
     sheet: Option<String>,
 }
 
-impl FileArgs {
+impl FileFormatArgs {
     pub(crate) fn options(&self) -> FileOptions {
         let mut options = FileOptions::default();
         options.decimal = self.decimal.map(Into::into);
@@ -83,12 +83,12 @@ impl TillArgs {
             Failure::usage("no key is given")
                 .hint("add --key with the key file of the merchant or its till")
         };
-        let key = load(self.key.as_deref().ok_or_else(missing)?)?;
+        let key = load_key_file(self.key.as_deref().ok_or_else(missing)?)?;
 
         let chain = context.chain()?;
         let program = program_of(&chain, self.merchant.as_ref(), Some(&key)).await?;
         Ok(Till {
-            secret: self.secret.checked(&program, Some(&key))?,
+            secret: self.secret.load_verified(&program, Some(&key))?,
             chain: chain.into(),
             key,
             program,
@@ -97,7 +97,7 @@ impl TillArgs {
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum Mark {
+pub(crate) enum DecimalMarkArg {
     /// As in 1,234.50.
     #[value(alias = ".")]
     Point,
@@ -106,9 +106,9 @@ pub(crate) enum Mark {
     Comma,
 }
 
-impl From<Mark> for DecimalMark {
-    fn from(mark: Mark) -> Self {
-        if matches!(mark, Mark::Point) {
+impl From<DecimalMarkArg> for DecimalMark {
+    fn from(mark: DecimalMarkArg) -> Self {
+        if matches!(mark, DecimalMarkArg::Point) {
             Self::Point
         } else {
             Self::Comma
@@ -129,7 +129,7 @@ pub(crate) struct ImportArgs {
     #[arg(long, value_name = "sum|once")]
     lines: Option<Lines>,
     #[command(flatten)]
-    format: FileArgs,
+    format: FileFormatArgs,
     #[command(flatten)]
     source: SourceArgs,
     /// Show how the file is read, and all its bad rows, without contacting the chain.
@@ -191,7 +191,7 @@ impl Imported {
     }
 }
 
-pub(crate) fn failure(file: &Path, error: TillError) -> Failure {
+pub(crate) fn import_failure(file: &Path, error: TillError) -> Failure {
     let why = format!("{}, {error}", file.display());
     match error {
         TillError::Invalid { hint, .. } => {
@@ -203,26 +203,28 @@ pub(crate) fn failure(file: &Path, error: TillError) -> Failure {
         TillError::Ledger {
             source: RecordError::Chain(error),
             ..
-        } => Failure::from(error).hint(AGAIN),
+        } => Failure::from(error).hint(RETRY_HINT),
         TillError::Ledger { source, .. } => {
             let code = if let RecordError::Rejected { code, .. } = source {
                 code
             } else {
                 0
             };
-            Failure::of_result(code, why).hint(format!("{}; then {AGAIN}", result_code(code).hint))
+            Failure::from_result_code(code, why)
+                .hint(format!("{}; then {RETRY_HINT}", result_code(code).hint))
         }
         TillError::Listing {
             source: MallError::Send(failed),
             ..
-        } => Failure::from(failed.error).hint(AGAIN),
+        } => Failure::from(failed.error).hint(RETRY_HINT),
         TillError::Listing { source, .. } => {
             let code = if let MallError::Rejected { code, .. } = source {
                 code
             } else {
                 0
             };
-            Failure::of_result(code, why).hint(format!("{}; then {AGAIN}", result_code(code).hint))
+            Failure::from_result_code(code, why)
+                .hint(format!("{}; then {RETRY_HINT}", result_code(code).hint))
         }
         TillError::Store { source, .. } => Failure::from(source),
         TillError::Io(error) => Failure::local(format!("cannot import {}", file.display()), &error),
@@ -244,7 +246,7 @@ pub(crate) fn preview(findings: &Findings) -> String {
 }
 
 /// Prints an import's warnings. Fails with a list of the bad rows, if there are any.
-pub(crate) fn judge(context: &Context, file: &Path, findings: &Findings) -> Outcome {
+pub(crate) fn report_findings(context: &Context, file: &Path, findings: &Findings) -> Outcome {
     let bad = &findings.bad_rows;
     // With JSON output, a failure must be the only text on stderr, so the warnings are omitted.
     if bad.count == 0 || context.format != crate::format::Format::Json {
@@ -279,23 +281,25 @@ pub(crate) fn judge(context: &Context, file: &Path, findings: &Findings) -> Outc
 
     let hints = std::collections::BTreeSet::from_iter(bad.rows.iter().map(|row| row.hint));
     let failure = match first.result {
-        Some(code) => Failure::of_result(code, why),
+        Some(code) => Failure::from_result_code(code, why),
         None => Failure::check("invalid_file", why),
     };
     Err(failure.hint(Vec::from_iter(hints).join("; ")))
 }
 
 /// Opens a file to import, or stdin for `-`.
-pub(crate) fn open(file: &Path) -> Outcome<Box<dyn Read>> {
+pub(crate) fn open_input(file: &Path) -> Outcome<Box<dyn Read>> {
     Ok(match file == Path::new("-") {
         true => Box::new(std::io::stdin()),
-        false => Box::new(std::fs::File::open(file).map_err(|error| failure(file, error.into()))?),
+        false => {
+            Box::new(std::fs::File::open(file).map_err(|error| import_failure(file, error.into()))?)
+        }
     })
 }
 
 pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
-    let failed = |error| failure(&args.file, error);
-    let input = open(&args.file)?;
+    let failed = |error| import_failure(&args.file, error);
+    let input = open_input(&args.file)?;
 
     let mut options = ExportOptions::default();
     options.profile = args.source.profile()?;
@@ -315,7 +319,7 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         ));
     }
     if args.dry_run || export.findings.bad_rows.count > 0 {
-        judge(context, &args.file, &export.findings)?;
+        report_findings(context, &args.file, &export.findings)?;
     }
 
     let totals = export.totals;
@@ -336,7 +340,7 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
 
         let (recording, rejected) = result.map_err(failed)?;
         export.findings.bad_rows = rejected;
-        judge(context, &args.file, &export.findings)?;
+        report_findings(context, &args.file, &export.findings)?;
         sent = Some(recording);
     }
 

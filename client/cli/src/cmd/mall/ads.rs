@@ -3,8 +3,8 @@
 use wmall_chain_runtime::mall::{Act, Auction, Query, Target};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::equity::units::{parse_wmall, wmall};
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf};
+use crate::cmd::equity::units::{format_wmall, parse_wmall};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf};
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
@@ -36,7 +36,7 @@ pub(crate) enum AdsCommand {
         #[arg(long, value_parser = parse_wmall)]
         amount: u64,
         #[command(flatten)]
-        acting: Box<Acting>,
+        acting: Box<MerchantActionArgs>,
     },
     /// Show the running and the open auction of a keyword or the banners, as one validator reports them.
     #[command(after_help = "wmall ads show --banner")]
@@ -49,11 +49,11 @@ pub(crate) enum AdsCommand {
     },
 }
 
-fn rows(auction: &Auction) -> impl Iterator<Item = Vec<String>> {
+fn bid_rows(auction: &Auction) -> impl Iterator<Item = Vec<String>> {
     auction.bids.iter().enumerate().map(|(place, bid)| {
         let state = match (auction.is_decided, auction.is_income) {
-            (true, true) => format!("won, paid {}", wmall(bid.price)),
-            (true, false) => format!("won, staked {}", wmall(bid.price)),
+            (true, true) => format!("won, paid {}", format_wmall(bid.price)),
+            (true, false) => format!("won, staked {}", format_wmall(bid.price)),
             _ if place < auction.places.into() => "leading".into(),
             _ => "outbid".into(),
         };
@@ -66,7 +66,7 @@ fn rows(auction: &Auction) -> impl Iterator<Item = Vec<String>> {
             &[
                 bid.merchant.address(),
                 bid.product.to_string(),
-                wmall(bid.units),
+                format_wmall(bid.units),
                 state,
             ],
         ]
@@ -100,5 +100,5 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AdsComm
     ];
     context
         .format
-        .print(&all, |all| table(&columns, all.iter().flat_map(rows)))
+        .print(&all, |all| table(&columns, all.iter().flat_map(bid_rows)))
 }

@@ -77,7 +77,7 @@ fn read_address(file: &Path) -> Outcome<String> {
     read_text(file).map_err(|failure| failure.hint(hint))
 }
 
-async fn conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
+async fn parse_conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
     let (symbol, points) = text
         .split_once('=')
         .ok_or_else(|| Failure::usage("write --convert SYMBOL=POINTS, such as TEA=500"))?;
@@ -97,22 +97,22 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
     let buyer = args.execute.key()?.account();
     let shop = chain.shop(&args.shop.account(chain).await?).await?;
 
-    let mut choices = Checkout::default();
-    choices.lines = args.lines;
-    choices.choices = Choices {
+    let mut checkout = Checkout::default();
+    checkout.lines = args.lines;
+    checkout.choices = Choices {
         method: args.delivery,
         coupon: args.coupon,
     };
-    choices.max_total = args.max_total;
-    choices.reference = args.reference;
+    checkout.max_total = args.max_total;
+    checkout.reference = args.reference;
     for text in &args.convert {
-        choices.pay_with.push(conversion(chain, text).await?);
+        checkout.pay_with.push(parse_conversion(chain, text).await?);
     }
     if let Some(referrer) = args.referrer {
-        choices.referrer = Some(referrer.checked(chain).await?);
+        checkout.referrer = Some(referrer.checked(chain).await?);
     }
 
-    let mut order = chain.checkout(buyer, shop, choices).await?;
+    let mut order = chain.checkout(buyer, shop, checkout).await?;
     let sealed = match &args.address {
         Some(file) if !order.is_repeat => order.deliver_to(&read_address(file)?)?,
         _ => None,

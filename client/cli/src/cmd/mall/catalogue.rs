@@ -7,11 +7,13 @@ use wmall_proto::{BucketName, FileId};
 use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Findings, Updated};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantOf, merchant_of, point};
-use crate::cmd::loyalty::till::{FileArgs, failure, judge, open, preview};
+use crate::cmd::loyalty::merchant::{MerchantOf, format_point, merchant_of};
+use crate::cmd::loyalty::till::{
+    FileFormatArgs, import_failure, open_input, preview, report_findings,
+};
 
 /// The maximum number of result pages that one search requests.
-const MAX_PAGES: usize = 100;
+const MAX_SEARCH_PAGES: usize = 100;
 
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
@@ -21,7 +23,7 @@ pub(crate) struct ImportArgs {
     #[arg(long, value_name = "ROLE=HEADER,...")]
     columns: Option<CatalogueColumns>,
     #[command(flatten)]
-    format: FileArgs,
+    format: FileFormatArgs,
     /// Bucket to store descriptions and images in. Buyers must not be able to write to it.
     #[arg(long)]
     bucket: Option<BucketName>,
@@ -59,7 +61,7 @@ pub(crate) struct SearchArgs {
 /// The result of a catalogue's import.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ImportedCatalogue")]
-pub(crate) struct Imported {
+pub(crate) struct ImportedCatalogue {
     #[serde(flatten)]
     totals: CatalogueTotals,
     /// Null for a dry run.
@@ -68,7 +70,7 @@ pub(crate) struct Imported {
     findings: Findings,
 }
 
-impl Imported {
+impl ImportedCatalogue {
     fn describe(&self) -> String {
         let CatalogueTotals {
             variants,
@@ -99,7 +101,7 @@ impl Imported {
             (*stock > 0).then(|| {
                 (
                     "stock",
-                    format!("{stock} units, worth {} POINT", point(*stock_value)),
+                    format!("{stock} units, worth {} POINT", format_point(*stock_value)),
                 )
             }),
             Some(("products", products)),
@@ -118,10 +120,10 @@ impl Imported {
 }
 
 pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
-    let failed = |error| failure(&args.file, error);
+    let failed = |error| import_failure(&args.file, error);
     let directory = args.file.parent().map(Path::to_path_buf);
     let read = Catalogue::inspect(
-        open(&args.file)?,
+        open_input(&args.file)?,
         &args.columns.unwrap_or_default(),
         &args.format.options(),
         directory,
@@ -134,11 +136,11 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     {
         context.confirm(preview(&catalogue.findings));
     }
-    judge(context, &args.file, &catalogue.findings)?;
+    report_findings(context, &args.file, &catalogue.findings)?;
 
     let mut products = None;
     if let Some(key) = args.key.filter(|_| !args.dry_run) {
-        let key = load(&key)?;
+        let key = load_key_file(&key)?;
         let chain = context.chain()?;
         let merchant = merchant_of(&chain, args.merchant.as_ref(), Some(&key)).await?;
         if chain.table_entry(&SHOPS, &merchant).await?.is_none() {
@@ -163,16 +165,16 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     }
 
     context.format.print(
-        &Imported {
+        &ImportedCatalogue {
             totals: catalogue.totals,
             products,
             findings: catalogue.findings,
         },
-        Imported::describe,
+        ImportedCatalogue::describe,
     )
 }
 
-pub(super) fn stars(Ratings { count, stars }: Ratings) -> String {
+pub(super) fn format_rating(Ratings { count, stars }: Ratings) -> String {
     if count == 0 {
         "none".into()
     } else {
@@ -180,7 +182,7 @@ pub(super) fn stars(Ratings { count, stars }: Ratings) -> String {
     }
 }
 
-fn limit(variant: &OfferedVariant) -> String {
+fn format_limit(variant: &OfferedVariant) -> String {
     variant
         .limit
         .map(|limit| limit.to_string())
@@ -204,7 +206,7 @@ pub(super) async fn list(context: &Context, chain: &ChainClient, merchant: &Merc
                     [
                         &[product.id.to_string()][..],
                         &texts,
-                        &[point(variant.price), limit(variant)],
+                        &[format_point(variant.price), format_limit(variant)],
                         &counts,
                     ]
                     .concat()
@@ -244,7 +246,7 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
     };
 
     let mut all = Vec::new();
-    for _ in 0..MAX_PAGES {
+    for _ in 0..MAX_SEARCH_PAGES {
         let Results { offers, next } = chain.mall(Query::Search(search.clone())).await?;
         all.extend(offers);
         search.from = next;
@@ -257,10 +259,10 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
         context.confirm("more products may match; add words, or raise --limit");
     }
     all.truncate(args.limit.into());
-    context.format.print(&all, |all| offers(all))
+    context.format.print(&all, |all| offers_table(all))
 }
 
-pub(super) fn offers(all: &[Offer]) -> String {
+pub(super) fn offers_table(all: &[Offer]) -> String {
     let row = |Offer {
                    product,
                    variants,
@@ -278,8 +280,8 @@ pub(super) fn offers(all: &[Offer]) -> String {
             product.id.to_string(),
             name,
             category,
-            point(price),
-            stars(product.ratings),
+            format_point(price),
+            format_rating(product.ratings),
             bid.map_or("", |_| "paid").into(),
         ]
     };
@@ -290,7 +292,7 @@ pub(super) fn offers(all: &[Offer]) -> String {
     )
 }
 
-pub(super) async fn offer(chain: &ChainClient, id: u32) -> Outcome<Offer> {
+pub(super) async fn fetch_offer(chain: &ChainClient, id: u32) -> Outcome<Offer> {
     let offer: Option<Offer> = chain
         .mall(Query::Product {
             id,
@@ -315,7 +317,7 @@ pub(crate) struct ShownProduct {
 
 /// Returns the `note` column of a variant: whether it is a service, and any current or upcoming
 /// sale.
-fn remarks(pricing: Pricing) -> String {
+fn pricing_note(pricing: Pricing) -> String {
     let sale = pricing
         .sale
         .filter(|sale| now_ms() < sale.until_ms)
@@ -324,13 +326,13 @@ fn remarks(pricing: Pricing) -> String {
                 format!(
                     "on sale until {}, list price {}",
                     time(sale.until_ms),
-                    point(pricing.list_price)
+                    format_point(pricing.list_price)
                 )
             }
             None => {
                 format!(
                     "{} from {} until {}",
-                    point(sale.price),
+                    format_point(sale.price),
                     time(sale.from_ms),
                     time(sale.until_ms)
                 )
@@ -347,8 +349,8 @@ fn remarks(pricing: Pricing) -> String {
     .join("; ")
 }
 
-pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> Outcome {
-    let offer = offer(chain, id).await?;
+pub(super) async fn show_product(context: &Context, chain: &ChainClient, id: u32) -> Outcome {
+    let offer = fetch_offer(chain, id).await?;
     let shop = chain.member(&offer.product.merchant).await?;
     let pricing = chain
         .pricing(shop.account, offer.product.skus.clone())
@@ -378,7 +380,7 @@ pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> 
                 ("shop", format!("{}, {}", shop.name, shop.account.address())),
                 ("code", details.code.clone()),
                 ("category", details.category.clone()),
-                ("rating", stars(product.ratings)),
+                ("rating", format_rating(product.ratings)),
                 ("returns", format!("within {} days", details.return_days)),
             ];
             all.extend(
@@ -399,10 +401,10 @@ pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> 
                 vec![
                     printable(&one.sku),
                     printable(&one.name),
-                    point(one.price),
+                    format_point(one.price),
                     one.available.to_string(),
-                    limit(one),
-                    pricing.map(remarks).unwrap_or_default(),
+                    format_limit(one),
+                    pricing.map(pricing_note).unwrap_or_default(),
                 ]
             };
             format!(

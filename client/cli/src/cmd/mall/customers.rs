@@ -3,14 +3,14 @@
 use wmall_chain_runtime::mall::{Act, CreditRating, Query, ShopCustomer};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf, point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct CustomerArgs {
     /// The customer's address.
     buyer: AccountId,
     #[command(flatten)]
-    acting: Acting,
+    acting: MerchantActionArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -37,14 +37,18 @@ pub(crate) struct RatingArgs {
     shop: Option<MerchantOf>,
     /// The rating of this buyer: its address, id or key file.
     #[arg(long, value_name = "ACCOUNT", value_parser = parse_account)]
-    buyer: Option<AccountOf>,
+    buyer: Option<AccountArg>,
 }
 
-pub(super) async fn rating(context: &Context, chain: &ChainClient, args: RatingArgs) -> Outcome {
+pub(super) async fn show_rating(
+    context: &Context,
+    chain: &ChainClient,
+    args: RatingArgs,
+) -> Outcome {
     // The last three fields below apply only to shops.
-    let (query, shown) = match (args.shop, args.buyer) {
+    let (query, field_count) = match (args.shop, args.buyer) {
         (Some(shop), _) => (Query::ShopRating(shop.account(chain).await?), 6),
-        (_, Some(buyer)) => (Query::BuyerRating(id_of(buyer)?), 3),
+        (_, Some(buyer)) => (Query::BuyerRating(account_id_of(buyer)?), 3),
         _ => return Err(Failure::usage("give --shop or --buyer")),
     };
 
@@ -61,7 +65,7 @@ pub(super) async fn rating(context: &Context, chain: &ChainClient, args: RatingA
             ];
             fields(
                 all.into_iter()
-                    .take(shown)
+                    .take(field_count)
                     .map(|(name, count)| (name, count.to_string())),
             )
         })
@@ -90,7 +94,7 @@ pub(super) async fn run(
                 vec![
                     one.account.address(),
                     one.orders.to_string(),
-                    point(one.spent),
+                    format_point(one.spent),
                     time(one.last_ms),
                     one.score.to_string(),
                     state.into(),
@@ -108,7 +112,7 @@ pub(super) async fn run(
                     "state",
                 ],
             )
-            .after_last(fetch, row)
+            .print_all_by_cursor(fetch, row)
             .await;
         }
     };

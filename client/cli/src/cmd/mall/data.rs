@@ -6,10 +6,10 @@ use wmall_data::{
     Recent, Scope, Segment, SegmentTotal,
 };
 
-use super::catalogue::{offer, offers};
+use super::catalogue::{fetch_offer, offers_table};
 use super::providers::{self, ProviderCommand};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantOf, point};
+use crate::cmd::loyalty::merchant::{MerchantOf, format_point};
 use crate::cmd::parse::parse_bucket;
 
 #[derive(Debug, Args)]
@@ -17,7 +17,7 @@ use crate::cmd::parse::parse_bucket;
 pub(crate) struct ExportArgs {
     /// The history of this account, and the closed orders of its shop: its address, id or key file.
     #[arg(long, group = "scope", value_parser = parse_account)]
-    account: Option<AccountOf>,
+    account: Option<AccountArg>,
     /// Likewise for a merchant: the symbol of its points, or its address.
     #[arg(long, group = "scope")]
     shop: Option<MerchantOf>,
@@ -90,7 +90,7 @@ pub(crate) enum DataCommand {
     Report(ProviderCommand),
 }
 
-fn warning_of(gap: &ExportGap) -> String {
+fn gap_warning(gap: &ExportGap) -> String {
     let last = gap
         .last_height
         .map_or("the last".into(), |height| height.to_string());
@@ -110,7 +110,7 @@ fn warning_of(gap: &ExportGap) -> String {
 
 async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Outcome {
     let scope = match (args.account, args.shop) {
-        (Some(account), _) => Scope::Account(id_of(account)?),
+        (Some(account), _) => Scope::Account(account_id_of(account)?),
         (_, Some(shop)) => Scope::Account(shop.account(chain).await?),
         _ => Scope::Everything,
     };
@@ -154,7 +154,7 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
         })?;
 
     for gap in &exported.gaps {
-        eprintln!("{}", warning_of(gap));
+        eprintln!("{}", gap_warning(gap));
     }
     if let Some(why) = &exported.opening_error {
         eprintln!(
@@ -178,7 +178,7 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
 }
 
 /// Unwraps the result of an analysis, and warns if older activity was left out of it.
-fn noted<T>(context: &Context, Recent { result, cut_ms, .. }: Recent<T>) -> T {
+fn warn_if_truncated<T>(context: &Context, Recent { result, cut_ms, .. }: Recent<T>) -> T {
     if let Some(at_ms) = cut_ms {
         context.confirm(format!(
             "warning: the activity before {} is left out, because there is too much or the validator's index is short",
@@ -188,12 +188,12 @@ fn noted<T>(context: &Context, Recent { result, cut_ms, .. }: Recent<T>) -> T {
     result
 }
 
-async fn forecast(context: &Context, of: Insights<'_>) -> Outcome {
-    let decimals = of.chain.points(&of.merchant).await?.decimals;
+async fn forecast(context: &Context, insights: Insights<'_>) -> Outcome {
+    let decimals = insights.chain.points(&insights.merchant).await?.decimals;
 
-    context
-        .format
-        .print(&noted(context, of.forecast().await?), |found| {
+    context.format.print(
+        &warn_if_truncated(context, insights.forecast().await?),
+        |found| {
             if found.days.is_empty() {
                 return "a forecast needs seven whole days of history".into();
             }
@@ -213,12 +213,13 @@ async fn forecast(context: &Context, of: Insights<'_>) -> Outcome {
             };
 
             format!("{}\n\nerror: {error}", table(&["day", "points"], rows))
-        })
+        },
+    )
 }
 
-async fn alerts(context: &Context, of: Insights<'_>) -> Outcome {
-    let all = noted(context, of.alerts().await?);
-    let decimals = match of.chain.points(&of.merchant).await {
+async fn alerts(context: &Context, insights: Insights<'_>) -> Outcome {
+    let all = warn_if_truncated(context, insights.alerts().await?);
+    let decimals = match insights.chain.points(&insights.merchant).await {
         Err(ChainError::NotFound(_)) => 0,
         found => found?.decimals,
     };
@@ -243,13 +244,18 @@ async fn alerts(context: &Context, of: Insights<'_>) -> Outcome {
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCommand) -> Outcome {
-    let of = async |shop: ShopArgs| {
+    let insights_for = async |shop: ShopArgs| {
         Outcome::Ok(Insights {
             chain,
             merchant: shop.merchant.account(chain).await?,
         })
     };
-    let purchases = async |shop| Outcome::Ok(noted(context, of(shop).await?.purchases().await?));
+    let purchases = async |shop| {
+        Outcome::Ok(warn_if_truncated(
+            context,
+            insights_for(shop).await?.purchases().await?,
+        ))
+    };
 
     match command {
         DataCommand::Export(args) => export(context, chain, args).await,
@@ -260,7 +266,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                     name_of(one.segment),
                     one.customers.to_string(),
                     one.orders.to_string(),
-                    point(one.spent),
+                    format_point(one.spent),
                 ]
             };
 
@@ -281,7 +287,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                     one.account.address(),
                     one.days.to_string(),
                     one.orders.to_string(),
-                    point(one.spent),
+                    format_point(one.spent),
                     scores,
                     name_of(one.segment),
                 ]
@@ -313,7 +319,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
             },
         ),
         DataCommand::Funnel { shop, days } => context.format.print(
-            &noted(context, of(shop).await?.funnel(days).await?),
+            &warn_if_truncated(context, insights_for(shop).await?.funnel(days).await?),
             |funnel| {
                 let rows = funnel.rows().map(|(state, orders, percent)| {
                     vec![name_of(state), orders.to_string(), format!("{percent}%")]
@@ -321,22 +327,22 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                 table(&["reached", "orders", "share"], rows)
             },
         ),
-        DataCommand::Forecast(shop) => forecast(context, of(shop).await?).await,
-        DataCommand::Alerts(shop) => alerts(context, of(shop).await?).await,
+        DataCommand::Forecast(shop) => forecast(context, insights_for(shop).await?).await,
+        DataCommand::Alerts(shop) => alerts(context, insights_for(shop).await?).await,
         DataCommand::Together { product } => {
-            let merchant = offer(chain, product).await?.product.merchant;
+            let merchant = fetch_offer(chain, product).await?.product.merchant;
 
             let mut all = Vec::new();
-            for id in BoughtTogether::new(noted(
+            for id in BoughtTogether::new(warn_if_truncated(
                 context,
                 Insights { chain, merchant }.purchases().await?,
             ))
             .with(product, 10)
             {
-                all.push(offer(chain, id).await?);
+                all.push(fetch_offer(chain, id).await?);
             }
 
-            context.format.print(&all, |all| offers(all))
+            context.format.print(&all, |all| offers_table(all))
         }
         DataCommand::Report(command) => providers::run(context, chain, command).await,
     }

@@ -2,9 +2,9 @@
 
 use wmall_chain_runtime::mall::{Act, LocalStock, MAX_BATCH, Movement, Query, StockRecord, Units};
 
-use super::policy::place;
+use super::policy::format_location;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf};
 
 #[derive(Debug, Args)]
 pub(crate) struct MovementArgs {
@@ -23,7 +23,7 @@ pub(crate) struct MovementArgs {
     )]
     reference: String,
     #[command(flatten)]
-    acting: Acting,
+    acting: MerchantActionArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -90,11 +90,11 @@ async fn list(
         context.format,
         &["sku", "location", "available", "reserved", "sold"],
     );
-    for some in skus.chunks(MAX_BATCH) {
+    for batch in skus.chunks(MAX_BATCH) {
         let page: Vec<LocalStock> = chain
             .mall(Query::Inventory {
                 merchant,
-                skus: some.into(),
+                skus: batch.into(),
             })
             .await?;
 
@@ -107,7 +107,7 @@ async fn list(
                  ..
              }| {
                 [
-                    &[printable(sku), place(location)][..],
+                    &[printable(sku), format_location(location)][..],
                     &[stock.available, stock.reserved, stock.sold].map(|units| units.to_string()),
                 ]
                 .concat()
@@ -119,13 +119,13 @@ async fn list(
 }
 
 fn row(record: &StockRecord) -> Vec<String> {
-    const SHOWN: usize = 8;
+    const MAX_SHOWN_LINES: usize = 8;
 
     let kind = match &record.movement {
-        Movement::MoveTo(to) => format!("move to {}", place(to)),
+        Movement::MoveTo(to) => format!("move to {}", format_location(to)),
         other => name_of(other),
     };
-    let lines = record.lines.iter().take(SHOWN).map(|line| {
+    let lines = record.lines.iter().take(MAX_SHOWN_LINES).map(|line| {
         format!(
             "{}={} (had {})",
             printable(&line.sku),
@@ -133,14 +133,20 @@ fn row(record: &StockRecord) -> Vec<String> {
             line.before
         )
     });
-    let lines =
-        Vec::from_iter(lines.chain(record.lines.get(SHOWN).map(|_| "more with -o json".into())))
-            .join(", ");
+    let lines = Vec::from_iter(
+        lines.chain(
+            record
+                .lines
+                .get(MAX_SHOWN_LINES)
+                .map(|_| "more with -o json".into()),
+        ),
+    )
+    .join(", ");
 
     vec![
         time(record.at_ms),
         kind,
-        place(&record.location),
+        format_location(&record.location),
         printable(&record.reference),
         record.by.address(),
         lines,
@@ -183,7 +189,7 @@ pub(super) async fn run(
                 context.format,
                 &["time", "kind", "location", "reference", "by", "units"],
             )
-            .after_last(fetch, row)
+            .print_all_by_cursor(fetch, row)
             .await;
         }
     };

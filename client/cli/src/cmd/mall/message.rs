@@ -44,7 +44,7 @@ pub(crate) struct StaffArgs {
 impl StaffArgs {
     /// Returns the account whose mailbox to use. Given an address secret and an order but no
     /// `--merchant`, that is the order's shop, unless `key` is the buyer's.
-    async fn account(
+    async fn mailbox_owner(
         &self,
         chain: &ChainClient,
         key: &KeyFile,
@@ -66,7 +66,7 @@ impl StaffArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct RelateArgs {
+pub(crate) struct RelationArgs {
     /// An address, or the symbol of a merchant's points.
     account: MerchantOf,
     #[command(flatten)]
@@ -128,13 +128,13 @@ pub(crate) enum MessageCommand {
     },
     /// Let a shop or another account write to you.
     #[command(after_help = "wmall message follow TEA --key alice.key")]
-    Follow(RelateArgs),
+    Follow(RelationArgs),
     /// Reject all messages of an account.
     #[command(after_help = "wmall message block TEA --key alice.key")]
-    Block(RelateArgs),
+    Block(RelationArgs),
     /// Neither follow nor block an account.
     #[command(visible_aliases = ["unfollow", "unblock"], after_help = "wmall message reset TEA --key alice.key")]
-    Reset(RelateArgs),
+    Reset(RelationArgs),
     /// List whom you follow and block.
     #[command(after_help = "wmall message contacts --key alice.key")]
     Contacts(OwnerArgs),
@@ -146,7 +146,7 @@ pub(crate) enum MessageCommand {
 /// A message that the service has stored.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "SentMessage")]
-pub(crate) struct Sent {
+pub(crate) struct SentMessage {
     id: Hex,
 }
 
@@ -164,13 +164,13 @@ pub(super) fn printable_lines(text: &str) -> impl Iterator<Item = String> {
         .map(|line| printable(&line.replace('\t', "    ")))
 }
 
-pub(super) fn load_secret(file: Option<&Path>) -> Outcome<Option<AddressSecret>> {
+pub(super) fn load_address_secret(file: Option<&Path>) -> Outcome<Option<AddressSecret>> {
     file.map(AddressSecret::load)
         .transpose()
         .map_err(|error| Failure::local("cannot load the address secret", &error))
 }
 
-async fn thread(
+async fn resolve_thread(
     chain: &ChainClient,
     with: Option<&MerchantOf>,
     order: Option<u64>,
@@ -183,7 +183,7 @@ async fn thread(
 
 /// Formats a message. Its text is indented, so that a sender cannot forge the heading of another
 /// message.
-fn show(letter: &Letter) -> String {
+fn describe_letter(letter: &Letter) -> String {
     let order = letter
         .order
         .map(|order| format!(", order {order}"))
@@ -233,7 +233,7 @@ async fn list(
         if all.is_empty() {
             "no messages".into()
         } else {
-            Vec::from_iter(all.iter().map(show)).join("\n")
+            Vec::from_iter(all.iter().map(describe_letter)).join("\n")
         }
     })
 }
@@ -257,7 +257,7 @@ pub(crate) async fn run(
         Follow(args) | Block(args) | Reset(args) => &args.owner,
     };
 
-    let key = load(&owner.sign.key)?;
+    let key = load_key_file(&owner.sign.key)?;
     let mut mailbox = Mailbox::new(owner.mailbox.required()?, chain, &key);
     if let Ls { staff, .. } | Disclose { staff, .. } = &command {
         let order = match command {
@@ -265,14 +265,14 @@ pub(crate) async fn run(
             Disclose { order, .. } => Some(order),
             _ => None,
         };
-        let account = staff.account(chain, &key, order).await?;
+        let account = staff.mailbox_owner(chain, &key, order).await?;
         mailbox = mailbox.for_shop(account, None);
         for file in &staff.address_secret {
-            mailbox = mailbox.for_shop(account, load_secret(Some(file))?.as_ref());
+            mailbox = mailbox.for_shop(account, load_address_secret(Some(file))?.as_ref());
         }
     }
 
-    let relate = async |args: &RelateArgs, relation, done: &str| {
+    let relate = async |args: &RelationArgs, relation, done: &str| {
         let other = args.account.account(chain).await?;
         mailbox.relate(other, relation).await?;
         context.confirm(format!("you {done} {}", other.address()));
@@ -294,15 +294,17 @@ pub(crate) async fn run(
                 .transpose()?
                 .or(text.clone())
                 .unwrap_or_default();
-            let thread = thread(chain, to.as_ref(), *order)
+            let thread = resolve_thread(chain, to.as_ref(), *order)
                 .await?
                 .ok_or_else(|| Failure::usage("give --to or --order"))?;
 
             let envelope = mailbox.seal(thread, &text).await?;
             mailbox.send(&envelope).await?;
-            context.format.print(&Sent { id: envelope.id() }, |sent| {
-                format!("sent {}", sent.id)
-            })
+            context
+                .format
+                .print(&SentMessage { id: envelope.id() }, |sent| {
+                    format!("sent {}", sent.id)
+                })
         }
         Ls {
             with, order, limit, ..
@@ -310,7 +312,7 @@ pub(crate) async fn run(
             list(
                 context,
                 &mailbox,
-                thread(chain, with.as_ref(), *order).await?,
+                resolve_thread(chain, with.as_ref(), *order).await?,
                 (*limit).into(),
             )
             .await
@@ -337,7 +339,7 @@ pub(crate) async fn run(
         Followers(_) => {
             let fetch = async |last| Ok(mailbox.followers(last).await?);
             Listing::new(context.format, &["follower"])
-                .after_last(fetch, |one: &AccountId| vec![one.address()])
+                .print_all_by_cursor(fetch, |one: &AccountId| vec![one.address()])
                 .await
         }
     }

@@ -9,9 +9,9 @@ use wmall_chain_runtime::mall::{LATE_REFUNDS, LateRefunds};
 use wmall_mail::Mailbox;
 
 use super::buy::{PlaceArgs, parse_units, place};
-use super::message::{MailboxArgs, load_secret, printable_lines};
+use super::message::{MailboxArgs, load_address_secret, printable_lines};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantOf, parse_point, point};
+use crate::cmd::loyalty::merchant::{MerchantOf, format_point, parse_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct StepArgs {
@@ -23,10 +23,10 @@ pub(crate) struct StepArgs {
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub(crate) struct Whose {
+pub(crate) struct OrderFilterArgs {
     /// The orders of this buyer: its address, id or key file.
     #[arg(long, value_name = "ACCOUNT", value_parser = parse_account)]
-    buyer: Option<AccountOf>,
+    buyer: Option<AccountArg>,
     /// The orders of this shop: the symbol of the merchant's points, or its address.
     #[arg(long)]
     shop: Option<MerchantOf>,
@@ -52,7 +52,7 @@ pub(crate) enum OrderCommand {
     #[command(after_help = "wmall order ls --shop TEA --open")]
     Ls {
         #[command(flatten)]
-        whose: Whose,
+        whose: OrderFilterArgs,
         /// Only the shop's orders that are not finished.
         #[arg(long, conflicts_with_all = ["buyer", "disputed"])]
         open: bool,
@@ -215,7 +215,7 @@ pub(crate) enum OrderCommand {
     Notices {
         /// Its address, id or key file.
         #[arg(value_parser = parse_account)]
-        account: AccountOf,
+        account: AccountArg,
         /// How far to look back. The list has at most 256 changes.
         #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "7days")]
         since: Duration,
@@ -225,7 +225,7 @@ pub(crate) enum OrderCommand {
 /// The delivery address of an order.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "DeliveryAddress")]
-pub(crate) struct Address {
+pub(crate) struct DeliveryAddress {
     address: String,
 }
 
@@ -244,8 +244,8 @@ fn describe(
             "total",
             format!(
                 "{} POINT, of which {} are refunded",
-                point(order.total),
-                point(order.refunded)
+                format_point(order.total),
+                format_point(order.refunded)
             ),
         ),
     ];
@@ -254,13 +254,17 @@ fn describe(
         let method = format!("{} {}", name_of(charges.fulfilment), charges.method);
         all.push((
             "delivery",
-            format!("{}, for {}", method.trim(), point(charges.delivery_fee)),
+            format!(
+                "{}, for {}",
+                method.trim(),
+                format_point(charges.delivery_fee)
+            ),
         ));
         all.extend((!charges.location.is_empty()).then(|| ("location", charges.location.clone())));
         all.extend((!charges.coupon.is_empty()).then(|| {
             (
                 "coupon",
-                format!("{}, {} off", charges.coupon, point(charges.discount)),
+                format!("{}, {} off", charges.coupon, format_point(charges.discount)),
             )
         }));
     }
@@ -277,7 +281,8 @@ fn describe(
             .map(|referrer| ("referrer", referrer.address())),
     );
     all.extend(order.payout.map(|paid| {
-        let [proceeds, fee, commission] = [paid.proceeds, paid.fee, paid.commission].map(point);
+        let [proceeds, fee, commission] =
+            [paid.proceeds, paid.fee, paid.commission].map(format_point);
         (
             "paid",
             format!("{proceeds} to the merchant, {fee} as the fee, {commission} as commission"),
@@ -290,7 +295,7 @@ fn describe(
             .return_by_ms(line)
             .map_or_else(|| format!("{} days after receipt", line.return_days), time);
         [
-            &[printable(&line.sku), point(line.price)][..],
+            &[printable(&line.sku), format_point(line.price)][..],
             &counts,
             &[
                 return_by,
@@ -357,7 +362,7 @@ async fn show(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
             let late = shown.late_refunds.as_ref().map(|late| {
                 format!(
                     "\n\nAfter the closing, the shop has refunded another {} POINT.",
-                    point(late.units)
+                    format_point(late.units)
                 )
             });
             describe(&shown.details) + &late.unwrap_or_default()
@@ -368,13 +373,13 @@ async fn show(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
 async fn list(
     context: &Context,
     chain: &ChainClient,
-    whose: Whose,
+    filter: OrderFilterArgs,
     only_open: bool,
     mut limit: usize,
 ) -> Outcome {
-    let mut query = match (whose.buyer, whose.shop) {
+    let mut query = match (filter.buyer, filter.shop) {
         (Some(buyer), _) => Query::Purchases {
-            buyer: id_of(buyer)?,
+            buyer: account_id_of(buyer)?,
             before: None,
         },
         (_, Some(shop)) => Query::Orders {
@@ -403,8 +408,8 @@ async fn list(
                 order.id.to_string(),
                 placed,
                 name_of(order.state),
-                point(order.total),
-                point(order.refunded),
+                format_point(order.total),
+                format_point(order.refunded),
                 deadline,
             ]
         })?;
@@ -421,25 +426,25 @@ async fn list(
 }
 
 /// Loads the key that signs in to the mailbox service, if `--mailbox` is given.
-fn through(mailbox: MailboxArgs, key: Option<&Path>) -> Outcome<Through> {
+fn mailbox_login(mailbox: MailboxArgs, key: Option<&Path>) -> Outcome<MailboxLogin> {
     let key =
         key.ok_or_else(|| Failure::usage("the mailbox needs a key to sign in").hint("pass --key"));
     mailbox
         .url
-        .map(|service| Ok((service, load(key?)?)))
+        .map(|service| Ok((service, load_key_file(key?)?)))
         .transpose()
 }
 
 /// The mailbox service and the key that signs in to it. `None` means that the command uses the
 /// store directly.
-type Through = Option<(wmall_mail::ServiceUrl, KeyFile)>;
+type MailboxLogin = Option<(wmall_mail::ServiceUrl, KeyFile)>;
 
-async fn address(
+async fn show_address(
     context: &Context,
     chain: &ChainClient,
     id: u64,
     secrets: &[AddressSecret],
-    through: Through,
+    login: MailboxLogin,
 ) -> Outcome {
     let OrderDetails { order, charges, .. } = chain.order_details(id).await?;
     if order.delivery.is_none()
@@ -452,7 +457,7 @@ async fn address(
         .hint("run `wmall order ship` when you hand it over or perform it"));
     }
 
-    let sealed = match &through {
+    let sealed = match &login {
         Some((service, key)) => Mailbox::new(service, chain, key).address(&order).await?,
         None => context.connect().await?.sealed_address(&order).await?,
     };
@@ -469,12 +474,17 @@ async fn address(
                 .hint("if the order is not shipped yet, reject it")
         })?;
 
-    context.format.print(&Address { address }, |found| {
+    context.format.print(&DeliveryAddress { address }, |found| {
         Vec::from_iter(printable_lines(&found.address)).join("\n")
     })
 }
 
-async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Through) -> Outcome {
+async fn forget_address(
+    context: &Context,
+    chain: &ChainClient,
+    id: u64,
+    login: MailboxLogin,
+) -> Outcome {
     let order = chain.mall_order(id).await?.order;
     if order.awaits_shipping() {
         return Err(Failure::refused(format!(
@@ -484,7 +494,7 @@ async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Throug
     }
 
     let was_stored = match &order.delivery {
-        Some(_) if let Some((service, key)) = &through => {
+        Some(_) if let Some((service, key)) = &login => {
             Mailbox::new(service, chain, key).forget_address(id).await?
         }
         Some(delivery) => {
@@ -517,7 +527,7 @@ async fn refund_action(
     is_all: bool,
 ) -> Outcome<Act> {
     let restock = refund.restock;
-    let is_part = !refund.lines.is_empty() || refund.units.is_some();
+    let is_partial = !refund.lines.is_empty() || refund.units.is_some();
     let is_closed = async || {
         Ok::<_, Failure>(
             chain.protocol().await? >= 5
@@ -537,7 +547,7 @@ async fn refund_action(
     };
 
     Ok(match is_all {
-        _ if is_part => Act::Refund { order, refund },
+        _ if is_partial => Act::Refund { order, refund },
         true if !refund.reference.is_empty() || is_closed().await? => Act::Refund { order, refund },
         true => Act::Update {
             order,
@@ -575,25 +585,31 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
             address_secret,
             mailbox,
         } => {
-            let through = through(mailbox, key.as_deref())?;
-            let secrets = match load_secret(address_secret.as_deref())? {
+            let login = mailbox_login(mailbox, key.as_deref())?;
+            let secrets = match load_address_secret(address_secret.as_deref())? {
                 Some(secret) => vec![secret],
-                None => AddressSecret::all_of(&load(&key.unwrap_or_default())?),
+                None => AddressSecret::all_of(&load_key_file(&key.unwrap_or_default())?),
             };
-            return address(context, chain, order, &secrets, through).await;
+            return show_address(context, chain, order, &secrets, login).await;
         }
         OrderCommand::Forget {
             order,
             key,
             mailbox,
         } => {
-            return forget(context, chain, order, through(mailbox, key.as_deref())?).await;
+            return forget_address(
+                context,
+                chain,
+                order,
+                mailbox_login(mailbox, key.as_deref())?,
+            )
+            .await;
         }
         OrderCommand::Notices { account, since } => {
             let since_ms = now_ms().saturating_sub(since.as_millis() as u64);
             let all: Vec<OrderNotice> = chain
                 .mall(Query::Notices {
-                    account: id_of(account)?,
+                    account: account_id_of(account)?,
                     since_ms,
                 })
                 .await?;

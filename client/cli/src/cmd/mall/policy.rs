@@ -7,7 +7,9 @@ use wmall_chain_runtime::mall::{SHOP_RULES, ShopRules};
 
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf, parse_percent, parse_point, point};
+use crate::cmd::loyalty::merchant::{
+    MerchantActionArgs, MerchantOf, format_point, parse_percent, parse_point,
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
@@ -46,7 +48,7 @@ pub(crate) enum PolicyCommand {
         #[arg(long, conflicts_with_all = ["fee", "free_from", "pickup", "location", "reset", "default"])]
         remove: bool,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Add a place that holds stock.
     #[command(after_help = "wmall mall policy location Soho --key shop.key")]
@@ -57,7 +59,7 @@ pub(crate) enum PolicyCommand {
         #[arg(long)]
         remove: bool,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Sell only to buyers with a credential.
     #[command(after_help = "wmall mall policy verify buyers --key shop.key")]
@@ -72,7 +74,7 @@ pub(crate) enum PolicyCommand {
         #[arg(long, conflicts_with_all = ["purpose", "anonymous"])]
         off: bool,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Choose how returns affect coupons, and which referrers earn a commission. It applies to later orders.
     #[command(after_help = "wmall mall policy rules --return-voids-coupon true --key shop.key")]
@@ -88,7 +90,7 @@ pub(crate) enum PolicyCommand {
         #[arg(long, value_name = "BOOL")]
         only_invited_referrers: Option<bool>,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Pass a part of each commission on to the account that invited the referrer.
     #[command(after_help = "wmall mall policy second-level 20 --key shop.key")]
@@ -97,12 +99,12 @@ pub(crate) enum PolicyCommand {
         #[arg(value_parser = parse_percent)]
         percent: u16,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
 }
 
 /// Formats a stock location. The empty name stands for the main stock.
-pub(super) fn place(location: &str) -> String {
+pub(super) fn format_location(location: &str) -> String {
     if location.is_empty() {
         "(main)".into()
     } else {
@@ -110,7 +112,7 @@ pub(super) fn place(location: &str) -> String {
     }
 }
 
-async fn rules(chain: &ChainClient, merchant: &AccountId) -> Outcome<ShopRules> {
+async fn fetch_rules(chain: &ChainClient, merchant: &AccountId) -> Outcome<ShopRules> {
     if chain.protocol().await? < 5 {
         return Ok(ShopRules::default());
     }
@@ -133,7 +135,7 @@ pub(crate) struct ShownPolicy {
 async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
     let merchant = merchant.account(chain).await?;
     let policy = chain.shop_policy(&merchant).await?;
-    let rules = rules(chain, &merchant).await?;
+    let rules = fetch_rules(chain, &merchant).await?;
 
     let mut buyers = "anyone".to_string();
     if let Some(Verification {
@@ -201,7 +203,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
                         [&String::new()]
                             .into_iter()
                             .chain(locations)
-                            .map(|name| place(name)),
+                            .map(|name| format_location(name)),
                     )
                     .join(", "),
                 ),
@@ -219,9 +221,9 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
                 vec![
                     printable(&one.name),
                     kind.into(),
-                    point(one.fee),
-                    one.free_from.map(point).unwrap_or_default(),
-                    place(&one.location),
+                    format_point(one.fee),
+                    one.free_from.map(format_point).unwrap_or_default(),
+                    format_location(&one.location),
                 ]
             };
             format!(
@@ -235,10 +237,10 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
     )
 }
 
-fn remove_from<T>(all: &mut Vec<T>, is_it: impl Fn(&T) -> bool) -> Outcome {
+fn remove_from<T>(items: &mut Vec<T>, is_match: impl Fn(&T) -> bool) -> Outcome {
     let missing = Failure::check("not_found", "the policy has nothing with this name")
         .hint("see `wmall mall policy show`");
-    all.remove(all.iter().position(is_it).ok_or(missing)?);
+    items.remove(items.iter().position(is_match).ok_or(missing)?);
     Ok(())
 }
 
@@ -253,11 +255,11 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
             acting,
         } => {
             let merchant = acting.merchant(chain).await?;
-            let known = rules(chain, &merchant).await?;
+            let current = fetch_rules(chain, &merchant).await?;
             let rules = ShopRules {
-                return_voids_coupon: return_voids_coupon.unwrap_or(known.return_voids_coupon),
+                return_voids_coupon: return_voids_coupon.unwrap_or(current.return_voids_coupon),
                 only_invited_referrers: only_invited_referrers
-                    .unwrap_or(known.only_invited_referrers),
+                    .unwrap_or(current.only_invited_referrers),
             };
 
             return execute(
@@ -293,7 +295,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
             default,
             ..
         } => {
-            let known = policy
+            let current = policy
                 .methods
                 .iter()
                 .find(|method| method.name == *name && !reset)
@@ -301,10 +303,10 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
                 .unwrap_or_default();
             policy.set_method(DeliveryMethod {
                 name: name.clone(),
-                is_pickup: pickup || known.is_pickup,
-                fee: fee.unwrap_or(known.fee),
-                free_from: free_from.or(known.free_from),
-                location: location.clone().unwrap_or(known.location),
+                is_pickup: pickup || current.is_pickup,
+                fee: fee.unwrap_or(current.fee),
+                free_from: free_from.or(current.free_from),
+                location: location.clone().unwrap_or(current.location),
             });
 
             // The first method is the default. With `--default`, this stable sort moves the named
@@ -331,13 +333,13 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
             anonymous,
             ..
         } => {
-            let pseudonyms = |policy: &Policy| {
+            let anonymous_verification = |policy: &Policy| {
                 policy
                     .verification
                     .clone()
                     .filter(|known| known.is_anonymous)
             };
-            let before = pseudonyms(&policy);
+            let before = anonymous_verification(&policy);
 
             policy.verification = purpose.clone().map(|name| Verification {
                 purpose: PurposeId {
@@ -347,7 +349,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
                 is_anonymous: anonymous,
             });
 
-            if pseudonyms(&policy) != before {
+            if anonymous_verification(&policy) != before {
                 context.confirm(
                     "warning: buyers get new identities, so blocks and limits per buyer start again",
                 );

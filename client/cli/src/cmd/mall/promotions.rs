@@ -5,7 +5,7 @@ use wmall_chain_runtime::mall::{Act, Coupon, Discount, IssuedCoupon, Markdown, Q
 use wmall_till::{Moment, parse_discount};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf, parse_point, point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point, parse_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct SaleArgs {
@@ -22,7 +22,7 @@ pub(crate) struct SaleArgs {
     #[arg(long, conflicts_with_all = ["from", "to"])]
     end: bool,
     #[command(flatten)]
-    acting: Acting,
+    acting: MerchantActionArgs,
 }
 
 #[derive(Debug, Args)]
@@ -51,7 +51,7 @@ pub(crate) struct CouponArgs {
     #[arg(long)]
     reset: bool,
     #[command(flatten)]
-    acting: Acting,
+    acting: MerchantActionArgs,
 }
 
 impl CouponArgs {
@@ -94,7 +94,7 @@ pub(crate) enum CouponCommand {
         /// Its code.
         code: String,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// List a shop's coupons with their uses, as one validator reports them.
     #[command(after_help = "wmall mall coupon ls TEA")]
@@ -104,7 +104,11 @@ pub(crate) enum CouponCommand {
     },
 }
 
-pub(super) async fn sale(context: &Context, chain: &ChainClient, args: SaleArgs) -> Outcome {
+pub(super) async fn set_sale_prices(
+    context: &Context,
+    chain: &ChainClient,
+    args: SaleArgs,
+) -> Outcome {
     let markdown = |text: String| {
         let Some(until) = args.to else {
             return Ok(Markdown {
@@ -141,7 +145,7 @@ pub(super) async fn sale(context: &Context, chain: &ChainClient, args: SaleArgs)
     execute(context, chain, act.body(), &args.acting.execute).await
 }
 
-fn row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
+fn coupon_row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
     let [max_uses, per_buyer] = [coupon.max_uses, coupon.per_buyer]
         .map(|limit| limit.map(|limit| limit.to_string()).unwrap_or_default());
     let from = if coupon.from_ms == 0 {
@@ -154,7 +158,7 @@ fn row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
     vec![
         printable(&coupon.code),
         discount,
-        point(coupon.min_total),
+        format_point(coupon.min_total),
         from,
         time(coupon.until_ms),
         uses.to_string(),
@@ -163,7 +167,7 @@ fn row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
     ]
 }
 
-pub(super) async fn coupon(
+pub(super) async fn run_coupon_command(
     context: &Context,
     chain: &ChainClient,
     command: CouponCommand,
@@ -215,7 +219,7 @@ pub(super) async fn coupon(
                 "per buyer",
             ];
             return Listing::new(context.format, columns)
-                .after_last(fetch, row)
+                .print_all_by_cursor(fetch, coupon_row)
                 .await;
         }
     };

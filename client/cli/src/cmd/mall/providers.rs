@@ -6,10 +6,10 @@ use wmall_chain_runtime::mall::{
 use wmall_chain_runtime::members;
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf, parse_point, point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point, parse_point};
 
 #[derive(Debug, Args)]
-pub(crate) struct WhichReport {
+pub(crate) struct ReportSelectorArgs {
     /// The provider's address.
     provider: AccountId,
     /// The report's id. [default: the newest]
@@ -78,12 +78,12 @@ pub(crate) enum ProviderCommand {
     #[command(after_help = "wmall data report buy $ACCOUNT --detail category --key shop.key")]
     Buy {
         #[command(flatten)]
-        which: WhichReport,
+        which: ReportSelectorArgs,
         /// The most POINT to pay. [default: the current price]
         #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
         max_price: Option<u64>,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Show a report that a member has bought.
     #[command(after_help = "wmall data report show TEA $ACCOUNT --detail category")]
@@ -91,13 +91,13 @@ pub(crate) enum ProviderCommand {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
         #[command(flatten)]
-        which: WhichReport,
+        which: ReportSelectorArgs,
     },
 }
 
-impl WhichReport {
+impl ReportSelectorArgs {
     /// Returns the id of the selected report, which is the end of its period.
-    async fn until_ms(&self, chain: &ChainClient, member: AccountId) -> Outcome<u64> {
+    async fn resolve_id(&self, chain: &ChainClient, member: AccountId) -> Outcome<u64> {
         let all: Vec<ProviderReport> = chain
             .mall(Query::ProviderReports {
                 provider: self.provider,
@@ -119,12 +119,12 @@ async fn show(
     context: &Context,
     chain: &ChainClient,
     member: AccountId,
-    which: WhichReport,
+    which: ReportSelectorArgs,
 ) -> Outcome {
-    let WhichReport {
+    let ReportSelectorArgs {
         provider, detail, ..
     } = which;
-    let until_ms = which.until_ms(chain, member).await?;
+    let until_ms = which.resolve_id(chain, member).await?;
     let rows: Option<Vec<ReportRow>> = chain
         .mall(Query::ProviderReport {
             provider,
@@ -152,7 +152,7 @@ async fn show(
             name(&row.category, Detail::Category),
             name(&row.product, Detail::Product),
             row.units.to_string(),
-            point(row.sales),
+            format_point(row.sales),
         ]
     };
 
@@ -178,9 +178,9 @@ pub(super) async fn run(
                        }: &DataProvider| {
                 vec![
                     account.address(),
-                    point(prices.market),
-                    point(prices.category),
-                    point(prices.product),
+                    format_point(prices.market),
+                    format_point(prices.category),
+                    format_point(prices.product),
                 ]
             };
             return context.format.print(&providers.await?, |all| {
@@ -247,7 +247,7 @@ pub(super) async fn run(
             max_price,
             acting,
         } => {
-            let WhichReport {
+            let ReportSelectorArgs {
                 provider, detail, ..
             } = which;
             let member = acting.merchant(chain).await?;
@@ -256,7 +256,7 @@ pub(super) async fn run(
                 .iter()
                 .find(|one| one.account == provider)
                 .map_or(0, |one| one.prices.of(detail));
-            let until_ms = which.until_ms(chain, member).await?;
+            let until_ms = which.resolve_id(chain, member).await?;
 
             (
                 Act::BuyProviderReport {

@@ -4,7 +4,7 @@ use wmall_chain_runtime::mall::{Act, Group, Query, Report};
 use wmall_till::{Day, Grouping, SalesReport, SalesRow};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf, point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct SalesArgs {
@@ -38,7 +38,7 @@ pub(crate) enum ReportCommand {
         /// The report's id. [default: the newest]
         id: Option<u64>,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Show a report that a merchant has bought.
     #[command(after_help = "wmall mall report show TEA")]
@@ -50,7 +50,7 @@ pub(crate) enum ReportCommand {
     },
 }
 
-pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArgs) -> Outcome {
+pub(super) async fn show_sales(context: &Context, chain: &ChainClient, args: SalesArgs) -> Outcome {
     let days = Day::range(args.from, args.to, now_ms());
     if days.is_empty() {
         return Err(
@@ -87,7 +87,7 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
                 [
                     &[&row.day, &row.sku, &row.name].map(|text| printable(text))[..],
                     &counts,
-                    &[point(row.sales), point(row.refunds)],
+                    &[format_point(row.sales), format_point(row.refunds)],
                 ]
                 .concat()
             };
@@ -101,7 +101,7 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
             ];
             let totals = [("orders", orders.to_string())]
                 .into_iter()
-                .chain(amounts.map(|(name, units)| (name, point(*units))));
+                .chain(amounts.map(|(name, units)| (name, format_point(*units))));
 
             format!(
                 "{}\n\n{}",
@@ -119,7 +119,7 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
 
 /// Returns the market report with this id, or the newest if `id` is `None`. A report's id is its
 /// `until_ms`.
-async fn offered(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> Outcome<Report> {
+async fn find_report(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> Outcome<Report> {
     let all: Vec<Report> = chain
         .mall(Query::Reports {
             merchant,
@@ -154,7 +154,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
                     if *is_bought {
                         "bought".into()
                     } else {
-                        point(*price)
+                        format_point(*price)
                     },
                 ]
             };
@@ -170,7 +170,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
                 until_ms,
                 price: limit,
                 ..
-            } = offered(chain, merchant, id).await?;
+            } = find_report(chain, merchant, id).await?;
 
             execute(
                 context,
@@ -187,7 +187,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
         }
         ReportCommand::Show { merchant, id } => {
             let merchant = merchant.account(chain).await?;
-            let until_ms = offered(chain, merchant, id).await?.until_ms;
+            let until_ms = find_report(chain, merchant, id).await?.until_ms;
             let groups: Option<Vec<Group>> =
                 chain.mall(Query::Report { merchant, until_ms }).await?;
             let groups = groups.ok_or_else(|| {
@@ -205,7 +205,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
                     printable(category),
                     buyers.to_string(),
                     units.to_string(),
-                    point(*sales),
+                    format_point(*sales),
                 ]
             };
             context.format.print(&groups, |all| {

@@ -4,7 +4,7 @@ use wmall_chain_api::AddressSecret;
 use wmall_chain_runtime::mall::{Act, SHOPS, STAKE, Shop, StockChange, Terms};
 use wmall_proto::{BucketName, ErrorCode};
 
-use super::catalogue::{self, ImportArgs, SearchArgs, stars};
+use super::catalogue::{self, ImportArgs, SearchArgs, format_rating};
 use super::customers::{self, CustomerCommand, RatingArgs};
 use super::inventory::{self, InventoryCommand};
 use super::policy::{self, PolicyCommand};
@@ -12,7 +12,7 @@ use super::promotions::{self, CouponCommand, SaleArgs};
 use super::reports::{self, ReportCommand, SalesArgs};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf, parse_percent, point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point, parse_percent};
 
 #[derive(Debug, Args)]
 pub(crate) struct OpenArgs {
@@ -103,7 +103,7 @@ pub(crate) enum MallCommand {
         )]
         reference: String,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Take variants off sale. Importing them again lists them again.
     #[command(after_help = "wmall mall delist MUG --key shop.key")]
@@ -112,7 +112,7 @@ pub(crate) enum MallCommand {
         #[arg(required = true)]
         skus: Vec<String>,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Search the products of all shops, as one validator reports them.
     #[command(after_help = "wmall mall search green tea --category Drinks")]
@@ -147,7 +147,7 @@ pub(crate) enum MallCommand {
         #[arg(long)]
         off: bool,
         #[command(flatten)]
-        acting: Acting,
+        acting: MerchantActionArgs,
     },
     /// Issue, list and end coupons.
     #[command(subcommand)]
@@ -184,23 +184,23 @@ async fn check_bucket(context: &Context, name: &BucketName) -> Outcome {
     Ok(())
 }
 
-async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome {
+async fn open_shop(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome {
     let key = args.execute.key()?;
     if let Some(bucket) = &args.address_bucket {
         check_bucket(context, bucket).await?;
     }
 
     let merchant = key.account();
-    let known = chain
+    let current_terms = chain
         .table_entry(&SHOPS, &merchant)
         .await?
         .map(|shop| shop.terms);
-    let kept_key = known
+    let kept_key = current_terms
         .as_ref()
         .filter(|_| !args.new_address_key)
         .map(|old| old.address_key)
         .filter(|key| *key != [0; 32]);
-    let (address_bucket, referral_bps, earn) = known
+    let (address_bucket, referral_bps, earn) = current_terms
         .map(|old| (old.address_bucket, old.referral_bps, old.earn))
         .unwrap_or_default();
 
@@ -226,7 +226,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
             let asset = chain.points(&shop.merchant).await?.asset;
             format!(
                 "{} per POINT",
-                Labels::of(chain, [asset]).await.show(asset, units)
+                AssetLabels::fetch(chain, [asset]).await.show(asset, units)
             )
         }
     };
@@ -238,7 +238,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
         (true, missing) => {
             format!(
                 "takes no orders until `wmall mall open` adds {} POINT to its stake",
-                point(missing)
+                format_point(missing)
             )
         }
     };
@@ -255,8 +255,8 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
             fields([
                 ("merchant", merchant.address()),
                 ("state", state.clone()),
-                ("stake", format!("{} POINT", point(*stake))),
-                ("rating", stars(*ratings)),
+                ("stake", format!("{} POINT", format_point(*stake))),
+                ("rating", format_rating(*ratings)),
                 ("buyers earn", earned),
                 (
                     "referral",
@@ -278,12 +278,12 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
 pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
     let chain = || context.chain();
     match command {
-        MallCommand::Open(args) => open(context, &chain()?, args).await,
+        MallCommand::Open(args) => open_shop(context, &chain()?, args).await,
         MallCommand::Close(args) => execute(context, &chain()?, Act::Close.body(), &args).await,
         MallCommand::Unstake(args) => execute(context, &chain()?, Act::Unstake.body(), &args).await,
         MallCommand::Shop { merchant } => show(context, &chain()?, &merchant).await,
         MallCommand::Secret { out, sign } => {
-            let saved = AddressSecret::of(&load(&sign.key)?).save(&out);
+            let saved = AddressSecret::of(&load_key_file(&sign.key)?).save(&out);
             saved.map_err(|error| Failure::local("cannot save the address secret", &error))?;
 
             context.confirm(format!(
@@ -323,7 +323,7 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
             execute(context, &chain, act.body(), &acting.execute).await
         }
         MallCommand::Policy(command) => policy::run(context, &chain()?, command).await,
-        MallCommand::Sale(args) => promotions::sale(context, &chain()?, args).await,
+        MallCommand::Sale(args) => promotions::set_sale_prices(context, &chain()?, args).await,
         MallCommand::Service { skus, off, acting } => {
             let chain = chain()?;
             let act = Act::SetServices {
@@ -333,13 +333,15 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
             };
             execute(context, &chain, act.body(), &acting.execute).await
         }
-        MallCommand::Coupon(command) => promotions::coupon(context, &chain()?, command).await,
+        MallCommand::Coupon(command) => {
+            promotions::run_coupon_command(context, &chain()?, command).await
+        }
         MallCommand::Inventory(command) => inventory::run(context, &chain()?, command).await,
         MallCommand::Customer(command) => customers::run(context, &chain()?, command).await,
-        MallCommand::Rating(args) => customers::rating(context, &chain()?, args).await,
+        MallCommand::Rating(args) => customers::show_rating(context, &chain()?, args).await,
         MallCommand::Search(args) => catalogue::search(context, &chain()?, args).await,
-        MallCommand::Product { id } => catalogue::product(context, &chain()?, id).await,
-        MallCommand::Sales(args) => reports::sales(context, &chain()?, args).await,
+        MallCommand::Product { id } => catalogue::show_product(context, &chain()?, id).await,
+        MallCommand::Sales(args) => reports::show_sales(context, &chain()?, args).await,
         MallCommand::Report(command) => reports::run(context, &chain()?, command).await,
     }
 }

@@ -103,7 +103,7 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
         });
     }
 
-    let join = |node: &NodePlan| match &node.kind {
+    let join_address_of = |node: &NodePlan| match &node.kind {
         NodeKind::MetadataNode { join, .. } => Some(join.clone()),
         NodeKind::DataNode { .. }
         | NodeKind::Validator { .. }
@@ -114,8 +114,8 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
         let clash = |n: &NodePlan| {
             n.name == node.name
                 || n.address == node.address
-                || join(n).as_ref() == Some(&node.address)
-                || join(node).as_ref() == Some(&n.address)
+                || join_address_of(n).as_ref() == Some(&node.address)
+                || join_address_of(node).as_ref() == Some(&n.address)
         };
         if nodes[..i].iter().any(clash) {
             let reason = format!("{} has the same name or address as another node", node.name);
@@ -143,32 +143,32 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
 
 /// Returns the default address on which a metadata node accepts join requests.
 fn join_address(address: &Address) -> Address {
-    address.at_port(second_port(address.port()))
+    address.at_port(secondary_port(address.port()))
 }
 
 /// Returns the secondary port that `init` configures for a process: `port` plus 1000, or minus 1000 if that
 /// would overflow.
-pub(crate) fn second_port(port: u16) -> u16 {
+pub(crate) fn secondary_port(port: u16) -> u16 {
     const STEP: u16 = 1000;
     port.checked_add(STEP).unwrap_or_else(|| port - STEP)
 }
 
 /// Copies the keys that a new identity replaces, with their certificates, into a subdirectory.
-fn keep_earlier_keys(identity: &std::path::Path) -> Result<(), Failure> {
-    let kept = identity.join(format!("replaced-{}", wmall_runtime::clock::now_ms()));
+fn back_up_identity(identity: &std::path::Path) -> Result<(), Failure> {
+    let backup_dir = identity.join(format!("replaced-{}", wmall_runtime::clock::now_ms()));
     for name in ["key.pem", "cert.pem", "ca.pem", "issuer.key", "issuer.pem"]
         .into_iter()
         .filter(|name| identity.join(name).exists())
     {
-        crate::cmd::files::create_directory(&kept)?;
+        crate::cmd::files::create_directory(&backup_dir)?;
         crate::cmd::files::write_secret(
-            &kept.join(name),
+            &backup_dir.join(name),
             &crate::cmd::files::read(&identity.join(name))?,
         )?;
     }
 
-    if kept.exists() {
-        eprintln!("the earlier identity is kept in {}", kept.display());
+    if backup_dir.exists() {
+        eprintln!("the earlier identity is kept in {}", backup_dir.display());
     }
     Ok(())
 }
@@ -179,7 +179,7 @@ fn issue(args: &ClusterIssueArgs) -> Result<(), Failure> {
     let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;
     let role = Role::from(args.role);
 
-    keep_earlier_keys(&args.out)?;
+    back_up_identity(&args.out)?;
     issuer
         .issue(&args.out, role, &args.name, args.lifetime)
         .map_err(failed)?;

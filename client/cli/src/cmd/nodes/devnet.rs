@@ -10,7 +10,7 @@ use wmall_ledger::NEWEST_PROTOCOL;
 use wmall_proto::Scheme;
 use wmall_runtime::Shutdown;
 
-use crate::cmd::chain::account::{AccountOf, id_of, parse_account};
+use crate::cmd::chain::account::{AccountArg, account_id_of, parse_account};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bytes, parse_duration, parse_groups};
 use crate::exit::Failure;
@@ -113,13 +113,13 @@ pub(crate) enum DevnetCommand {
         production: bool,
     },
     /// Kill a node with SIGKILL, to simulate a crash.
-    Kill(NodeOf),
+    Kill(DevnetNodeArgs),
     /// Stop a node gracefully.
-    Stop(NodeOf),
+    Stop(DevnetNodeArgs),
     /// Restart a stopped or killed node.
     Start {
         #[command(flatten)]
-        node: NodeOf,
+        node: DevnetNodeArgs,
         /// Delete the node's data first. A data node starts with an empty disk, and a metadata node joins as
         /// a new member. A validator keeps only its key, and does not vote until it has rejoined.
         #[arg(long)]
@@ -152,7 +152,7 @@ pub(crate) enum DevnetCommand {
         dir: PathBuf,
         /// Address or key file of an existing account. Without it, a key is created.
         #[arg(long, value_parser = parse_account)]
-        account: Option<AccountOf>,
+        account: Option<AccountArg>,
         /// Give a staff token, for a merchant's staff, an arbiter or a member of the council.
         #[arg(long)]
         staff: bool,
@@ -160,7 +160,7 @@ pub(crate) enum DevnetCommand {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct NodeOf {
+pub(crate) struct DevnetNodeArgs {
     /// Name of the node, such as data-2.
     pub(crate) node: String,
     /// Directory of the devnet, as given to `devnet up`.
@@ -253,7 +253,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             dir,
             account,
             staff,
-        } => party(context, &dir, &name, account, staff),
+        } => add_party(context, &dir, &name, account, staff),
         DevnetCommand::Kill(node) => Ok(Devnet::open(&node.dir, &binary()?)?.kill(&node.node)?),
         DevnetCommand::Stop(node) => Ok(Devnet::open(&node.dir, &binary()?)?.stop(&node.node)?),
         DevnetCommand::Start { node, wipe } => Ok(Devnet::open(&node.dir, &binary()?)?
@@ -264,7 +264,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             context.format.print(&nodes, |nodes| {
                 table(
                     &["node", "role", "address", "http", "pid", "running"],
-                    nodes.iter().map(row),
+                    nodes.iter().map(node_row),
                 )
             })
         }
@@ -275,16 +275,16 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                 return Err(Failure::usage(reason).hint("name the files of a directory with DIR/*"));
             }
 
-            let folder = std::env::temp_dir().join(format!("wmall-demo-{}", std::process::id()));
-            let mut say = |text: &str| {
+            let demo_dir = std::env::temp_dir().join(format!("wmall-demo-{}", std::process::id()));
+            let mut print_line = |text: &str| {
                 let _ = line(text);
             };
-            Ok(demo::run(&folder, &binary()?, &files, &mut say).await?)
+            Ok(demo::run(&demo_dir, &binary()?, &files, &mut print_line).await?)
         }
     }
 }
 
-fn row(node: &NodeView) -> Vec<String> {
+fn node_row(node: &NodeView) -> Vec<String> {
     let entry = &node.entry;
     let role = match &entry.kind {
         NodeKind::MetadataNode { .. } => "metadata".to_string(),
@@ -316,9 +316,9 @@ async fn up(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), 
         Devnet::up(dir, &binary()?, options).await
     })?;
 
-    let said = announce(&devnet.layout().client());
+    let printed = announce(&devnet.layout().client());
     if options.detach {
-        said?;
+        printed?;
         return line(&format!(
             "`wmall devnet down --dir {}` stops it and deletes its data",
             dir.display()
@@ -326,13 +326,13 @@ async fn up(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), 
     }
 
     // If stdout is closed, shut down as if Ctrl-C had been pressed.
-    let said = said.and_then(|()| line("press Ctrl-C to stop it and delete its data"));
-    if said.is_ok() {
+    let printed = printed.and_then(|()| line("press Ctrl-C to stop it and delete its data"));
+    if printed.is_ok() {
         wait_for_signal().await?;
     }
 
     devnet.down()?;
-    said
+    printed
 }
 
 async fn up_in_process(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
@@ -361,17 +361,17 @@ async fn wait_for_signal() -> Result<(), Failure> {
     Ok(())
 }
 
-fn party(
+fn add_party(
     context: &Context,
     dir: &Path,
     name: &str,
-    account: Option<AccountOf>,
+    account: Option<AccountArg>,
     is_staff: bool,
 ) -> Result<(), Failure> {
     let layout = wmall_devnet::Layout::new(dir);
     let account = match account {
         Some(account) => {
-            let account = id_of(account)?;
+            let account = account_id_of(account)?;
             wmall_devnet::add_party(&layout, name, account, is_staff).map(|_| account)?
         }
         None => wmall_devnet::new_party(&layout, name, is_staff)?.account(),

@@ -6,7 +6,7 @@ use wmall_gateway::{Config, ConfigFile};
 use wmall_proto::Role;
 use wmall_runtime::tls::{Tls, TlsFiles};
 
-use super::join::{JoinArgs, Joining, said, write_config};
+use super::join::{JoinArgs, JoiningNode, print_joined, write_config};
 use super::node_config;
 use super::role::{self, RoleCommand};
 use super::show_config::show_config;
@@ -37,7 +37,7 @@ async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
         return Err(Failure::usage("a gateway has no advertised address").hint("omit --advertise"));
     }
 
-    let joining = Joining::of(args.join, Role::Gateway)?;
+    let joining = JoiningNode::from_args(args.join, Role::Gateway)?;
     let absolute = |path: PathBuf| {
         std::path::absolute(path).map_err(|e| Failure::local("cannot resolve a TLS file", &e))
     };
@@ -74,7 +74,7 @@ async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
     joining.identity().await?;
     let file = joining.dir.join("gateway.toml");
     write_config(&file, config.to_text())?;
-    said(&joining.name, "gateway", &file)
+    print_joined(&joining.name, "gateway", &file)
 }
 
 pub(crate) async fn gateway(

@@ -89,7 +89,7 @@ pub(crate) struct MetadataJoinArgs {
 const ISSUER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Validated arguments common to all joining nodes.
-pub(super) struct Joining {
+pub(super) struct JoiningNode {
     pub(super) token: JoinToken,
     pub(super) dir: PathBuf,
     pub(super) name: NodeName,
@@ -98,9 +98,9 @@ pub(super) struct Joining {
     pub(super) ops: Option<OpsConfig>,
 }
 
-impl Joining {
+impl JoiningNode {
     /// Validates `args` for `role`, and creates the node's directory.
-    pub(super) fn of(args: JoinArgs, role: Role) -> Result<Self, Failure> {
+    pub(super) fn from_args(args: JoinArgs, role: Role) -> Result<Self, Failure> {
         let JoinArgs {
             join,
             dir,
@@ -143,36 +143,40 @@ impl Joining {
     }
 
     pub(super) async fn identity(&self) -> Result<Identity, Failure> {
-        identity(&self.dir.join("identity"), &self.token, &self.name).await
+        load_or_obtain_identity(&self.dir.join("identity"), &self.token, &self.name).await
     }
 }
 
 /// Returns the saved identity, if one exists and the token is for the same principal.
-fn existing(
-    folder: &Path,
+fn existing_identity(
+    identity_dir: &Path,
     token: &JoinToken,
     name: &NodeName,
 ) -> Result<Option<Identity>, Failure> {
-    if !Identity::exists(folder) {
+    if !Identity::exists(identity_dir) {
         return Ok(None);
     }
 
-    let there = Identity::load(folder)
+    let saved = Identity::load(identity_dir)
         .map_err(|e| Failure::local("cannot load the existing identity", &e))?;
-    let peer = there.peer();
+    let peer = saved.peer();
     Ok(
         ((peer.cluster, peer.role, &peer.node) == (token.cluster, token.role, name))
-            .then_some(there),
+            .then_some(saved),
     )
 }
 
 /// Returns the node's existing identity if its certificate is still valid. Otherwise obtains a certificate
 /// with the token.
-async fn identity(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<Identity, Failure> {
-    match existing(folder, token, name)? {
-        Some(there) if !has_expired(&there) => Ok(there),
-        Some(_) => Ok(wmall_transport::join_again(folder, token, name).await?),
-        None => Ok(wmall_transport::join(folder, token, name).await?),
+async fn load_or_obtain_identity(
+    identity_dir: &Path,
+    token: &JoinToken,
+    name: &NodeName,
+) -> Result<Identity, Failure> {
+    match existing_identity(identity_dir, token, name)? {
+        Some(saved) if !has_expired(&saved) => Ok(saved),
+        Some(_) => Ok(wmall_transport::join_again(identity_dir, token, name).await?),
+        None => Ok(wmall_transport::join(identity_dir, token, name).await?),
     }
 }
 
@@ -186,20 +190,20 @@ fn has_expired(identity: &Identity) -> bool {
 /// Obtains a user's first certificate, or renews the existing one. Returns the outcome as a phrase to print
 /// after the user's name.
 async fn enrol_user(
-    folder: &Path,
+    identity_dir: &Path,
     token: &JoinToken,
     name: &NodeName,
 ) -> Result<&'static str, Failure> {
-    let Some(there) = existing(folder, token, name)? else {
-        wmall_transport::join(folder, token, name).await?;
+    let Some(saved) = existing_identity(identity_dir, token, name)? else {
+        wmall_transport::join(identity_dir, token, name).await?;
         return Ok("has joined");
     };
 
-    match wmall_transport::join_again(folder, token, name).await {
+    match wmall_transport::join_again(identity_dir, token, name).await {
         Ok(_) => Ok("has joined, with a renewed certificate"),
         // Provisioning scripts repeat the command long after its token has expired.
         Err(JoinError::Refused(error))
-            if error.code == ErrorCode::BadToken && !has_expired(&there) =>
+            if error.code == ErrorCode::BadToken && !has_expired(&saved) =>
         {
             eprintln!("warning: the certificate was not renewed: {}", error.reason);
             Ok("has joined, with its existing certificate")
@@ -217,7 +221,7 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
         disk_bytes,
         replace: _,
     } = args;
-    let joining = Joining::of(join, Role::Data)?;
+    let joining = JoiningNode::from_args(join, Role::Data)?;
     let zone = zone.ok_or_else(|| Failure::usage("--zone is required to join with a token"))?;
 
     let disk = DiskConfig {
@@ -259,7 +263,7 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
         Err(error) => return Err(Failure::role("data-node init", &error)),
     }
 
-    said(&joining.name, "data-node", &file)
+    print_joined(&joining.name, "data-node", &file)
 }
 
 pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure> {
@@ -270,7 +274,7 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
         join_listen,
         join_advertise,
     } = args;
-    let joining = Joining::of(join, Role::Metadata)?;
+    let joining = JoiningNode::from_args(join, Role::Metadata)?;
     let id = id.ok_or_else(|| {
         Failure::usage(
             "--id is required to join with a token; choose a Raft id that no member has ever had",
@@ -290,7 +294,7 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
         name: joining.name.clone(),
         address,
     };
-    let identity = joining.dir.join("identity");
+    let identity_dir = joining.dir.join("identity");
     let config = RawConfig {
         join_listen,
         join_advertise,
@@ -303,9 +307,9 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
     config.clone().validate().map_err(Failure::usage)?;
     node_config::reject_old_metadata(&joining.dir.join(&config.data_dir))?;
 
-    let own = joining.identity().await?;
-    if !Issuer::exists(&identity) {
-        fetch_issuer(&own, &joining.token, &identity).await?;
+    let own_identity = joining.identity().await?;
+    if !Issuer::exists(&identity_dir) {
+        fetch_issuer(&own_identity, &joining.token, &identity_dir).await?;
     }
 
     let file = joining.dir.join("metadata-node.toml");
@@ -314,7 +318,7 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
         .await
         .map_err(|e| Failure::metadata_init(&e))?;
 
-    said(&joining.name, "metadata-node", &file)?;
+    print_joined(&joining.name, "metadata-node", &file)?;
     line(&format!(
         "then add it to the cluster: wmall meta member add {member} --id {id}"
     ))
@@ -322,8 +326,13 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
 
 /// Fetches and saves the cluster CA's certificate and key, which a metadata node needs in order to issue
 /// certificates. Authenticates to the other members with the node's new identity.
-async fn fetch_issuer(own: &Identity, token: &JoinToken, folder: &Path) -> Result<(), Failure> {
-    let endpoint = Endpoint::client(own).map_err(|e| Failure::local("cannot open a socket", &e))?;
+async fn fetch_issuer(
+    own_identity: &Identity,
+    token: &JoinToken,
+    identity_dir: &Path,
+) -> Result<(), Failure> {
+    let endpoint =
+        Endpoint::client(own_identity).map_err(|e| Failure::local("cannot open a socket", &e))?;
     let members = Members::new(endpoint.clone(), &token.addresses());
     let answer = members
         .call_around(&MetadataRequest::Issuer.into(), ISSUER_TIMEOUT)
@@ -336,7 +345,7 @@ async fn fetch_issuer(own: &Identity, token: &JoinToken, folder: &Path) -> Resul
             "the metadata node sent an unexpected response type",
         ));
     };
-    Issuer::save(folder, &certificate, &key)
+    Issuer::save(identity_dir, &certificate, &key)
         .map_err(|e| Failure::local("cannot save the cluster CA's certificate and key", &e))
 }
 
@@ -389,7 +398,7 @@ pub(crate) fn write_config(file: &Path, text: Result<String, ConfigError>) -> Re
     written.map_err(|e| Failure::local(format!("cannot write {}", file.display()), &e))
 }
 
-pub(super) fn said(name: &NodeName, role: &str, file: &Path) -> Result<(), Failure> {
+pub(super) fn print_joined(name: &NodeName, role: &str, file: &Path) -> Result<(), Failure> {
     line(&format!(
         "{name} has joined; start it: wmall --config {} {role} run",
         file.display()

@@ -48,13 +48,13 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
     let command = match command {
         ValidatorCommand::Role(command) => command,
         ValidatorCommand::Resume { height, yes } => {
-            let what = format!(
+            let warning = format!(
                 "This discards the validator's votes above block {height}. Any later final block that is \
                  neither in the archive nor on a validator is lost. Every member must use the same height."
             );
-            consent::explicit(
+            consent::require_confirmation(
                 yes,
-                &what,
+                &warning,
                 "read CHAIN_STOPPED in docs/runbook.md, then add --yes to proceed",
             )
             .await?;
@@ -102,8 +102,8 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
             let load = |file: &Path| Config::load(file).map(|config| config.raw);
             role::reload_on_hangup(context.role_config()?, config.raw.clone(), load)?;
 
-            let ran = wmall_chain::run(config, role::shutdown(exit_with_parent)?).await;
-            ran.map_err(|why| Failure::validator(&why))
+            let result = wmall_chain::run(config, role::shutdown(exit_with_parent)?).await;
+            result.map_err(|why| Failure::validator(&why))
         }
     }
 }

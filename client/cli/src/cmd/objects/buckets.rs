@@ -16,7 +16,7 @@ use crate::cmd::context::Context;
 use crate::cmd::parse::{
     Quota, parse_duration, parse_groups, parse_quota, parse_quota_bytes, parse_retention,
 };
-use crate::cmd::render::{grades, show_versioning};
+use crate::cmd::render::{format_grades, show_versioning};
 use crate::exit::Failure;
 use crate::output::{bytes, table, time};
 
@@ -130,7 +130,7 @@ fn millis(time: std::time::Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn rules(args: &BucketRuleArgs) -> BucketRules {
+fn rules_from_args(args: &BucketRuleArgs) -> BucketRules {
     let default = BucketRules::default();
     BucketRules {
         retention_ms: args.retain.map_or(default.retention_ms, millis),
@@ -140,7 +140,7 @@ fn rules(args: &BucketRuleArgs) -> BucketRules {
     }
 }
 
-fn change(args: &BucketRuleArgs) -> BucketChange {
+fn change_from_args(args: &BucketRuleArgs) -> BucketChange {
     BucketChange {
         retention_ms: args.retain.map(millis),
         undelete_ms: args.undelete.map(millis),
@@ -196,7 +196,7 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
             rules: args,
         } => {
             store
-                .create_bucket(name.clone(), pool.as_ref(), rules(&args))
+                .create_bucket(name.clone(), pool.as_ref(), rules_from_args(&args))
                 .await?;
             context.confirm(format!("created bucket {name}"));
             show_retention(&args);
@@ -233,8 +233,12 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
             if let Some(public) = public {
                 store.set_public(name.clone(), public).await?;
             }
-            if public.or(versioning).is_none() || change(&rules) != BucketChange::default() {
-                store.change_bucket(name.clone(), change(&rules)).await?;
+            if public.or(versioning).is_none()
+                || change_from_args(&rules) != BucketChange::default()
+            {
+                store
+                    .change_bucket(name.clone(), change_from_args(&rules))
+                    .await?;
             }
 
             store.close().await;
@@ -266,25 +270,29 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
         BucketCommand::Grades { name } => {
             let counts = store.bucket_grades(name).await?;
             store.close().await;
-            return context
-                .format
-                .print(&counts, |counts| format!("objects: {}", grades(counts)));
+            return context.format.print(&counts, |counts| {
+                format!("objects: {}", format_grades(counts))
+            });
         }
         BucketCommand::Show { name } => vec![store.bucket(name).await?],
     };
 
-    show(context, &store, buckets).await
+    print_buckets(context, &store, buckets).await
 }
 
-async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result<(), Failure> {
+async fn print_buckets(
+    context: &Context,
+    store: &Client,
+    buckets: Vec<Bucket>,
+) -> Result<(), Failure> {
     let topology = store.current_topology().await?;
     // Asking for rights without permission would leave a denial in the audit log.
     let is_operator = Identity::load(&context.client_config()?.identity_dir)
         .is_ok_and(|identity| identity.peer().role == wmall_proto::Role::Admin);
-    let buckets = with_settings(store, buckets, is_operator).await?;
+    let buckets = fetch_bucket_settings(store, buckets, is_operator).await?;
     store.close().await;
 
-    let pool = |b: &Bucket| {
+    let pool_name = |b: &Bucket| {
         topology
             .pools
             .get(&b.pool)
@@ -311,26 +319,27 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
                      partly_public,
                      versioning,
                  }| {
-                    let of = |used: String, charged: String, quota: Option<String>| match quota {
-                        Some(quota) if charged != used => {
-                            format!("{used} (quota: {charged} of {quota})")
-                        }
-                        Some(quota) => format!("{used} of {quota}"),
-                        None => used,
-                    };
-                    let objects = of(
+                    let usage_cell =
+                        |used: String, charged: String, quota: Option<String>| match quota {
+                            Some(quota) if charged != used => {
+                                format!("{used} (quota: {charged} of {quota})")
+                            }
+                            Some(quota) => format!("{used} of {quota}"),
+                            None => used,
+                        };
+                    let objects = usage_cell(
                         b.objects.to_string(),
                         (b.objects + b.trash).to_string(),
                         b.rules.max_objects.map(|n| n.to_string()),
                     );
-                    let size = of(
+                    let size = usage_cell(
                         bytes(b.bytes),
                         bytes(b.all_bytes()),
                         b.rules.max_bytes.map(bytes),
                     );
 
-                    let retain = span(b.rules.retention_ms);
-                    let undelete = span(b.rules.undelete_ms);
+                    let retain = format_period(b.rules.retention_ms);
+                    let undelete = format_period(b.rules.undelete_ms);
                     let trash = format!("{} ({})", b.trash, bytes(b.trash_bytes));
                     let public = match (public, partly_public) {
                         (true, _) => "yes",
@@ -341,7 +350,7 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
 
                     vec![
                         b.name.to_string(),
-                        pool(b),
+                        pool_name(b),
                         objects,
                         size,
                         trash,
@@ -373,15 +382,15 @@ pub(crate) struct ShownBucket {
 
 /// Fetches each bucket's public access and versioning. A bucket that no longer exists is reported
 /// as private and unversioned.
-async fn with_settings(
+async fn fetch_bucket_settings(
     store: &Client,
     buckets: Vec<Bucket>,
     with_rights: bool,
 ) -> Result<Vec<ShownBucket>, ClientError> {
-    const CONCURRENT: usize = 16;
+    const MAX_CONCURRENT_BUCKETS: usize = 16;
     let may_be_public = store.supports_gateways().await?;
 
-    let show = |bucket: Bucket| async move {
+    let fetch = |bucket: Bucket| async move {
         let public = may_be_public
             && match store.is_public(bucket.name.clone()).await {
                 Err(error) if error.code() == ErrorCode::NotFound => false,
@@ -411,8 +420,8 @@ async fn with_settings(
     };
 
     stream::iter(buckets)
-        .map(show)
-        .buffered(CONCURRENT)
+        .map(fetch)
+        .buffered(MAX_CONCURRENT_BUCKETS)
         .try_collect()
         .await
 }
@@ -435,7 +444,7 @@ fn show_retention(args: &BucketRuleArgs) {
 }
 
 /// Formats a duration in milliseconds for display.
-fn span(ms: u64) -> String {
+fn format_period(ms: u64) -> String {
     match ms {
         0 => "-".into(),
         wmall_proto::pool::RETAIN_FOREVER_MS => "forever".into(),

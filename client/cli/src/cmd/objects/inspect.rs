@@ -10,7 +10,7 @@ use wmall_proto::{ChunkId, FileId};
 
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_chunk, parse_source};
-use crate::cmd::render::now_and_without;
+use crate::cmd::render::format_grades_view;
 use crate::exit::Failure;
 use crate::output::{bytes, table};
 
@@ -79,7 +79,7 @@ pub(crate) async fn file(context: &Context, command: FileCommand) -> Result<(), 
             bytes(u64::from(v.chunk_size)),
             v.merkle_root,
             v.pool,
-            now_and_without(&v.grades),
+            format_grades_view(&v.grades),
             table(&["chunk", "cid"], rows)
         )
     })
@@ -91,11 +91,15 @@ pub(crate) async fn chunk(context: &Context, command: ChunkCommand) -> Result<()
     let views = store.chunk(cid).await?;
     store.close().await;
     context.format.print(&views, |views| {
-        views.iter().map(one_chunk).collect::<Vec<_>>().join("\n\n")
+        views
+            .iter()
+            .map(describe_chunk)
+            .collect::<Vec<_>>()
+            .join("\n\n")
     })
 }
 
-fn one_chunk(view: &ChunkView) -> String {
+fn describe_chunk(view: &ChunkView) -> String {
     let state = |s: PieceState| match s {
         PieceState::Live => "live",
         PieceState::Suspect => "suspect",

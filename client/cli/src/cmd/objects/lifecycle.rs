@@ -11,7 +11,7 @@ use wmall_proto::lifecycle::{
 use wmall_proto::{BucketName, PoolName};
 use wmall_runtime::human::show_ms;
 
-use crate::cmd::cluster::job::{describe, explained, wait_for_job};
+use crate::cmd::cluster::job::{describe, job_progress, wait_for_job};
 use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bucket, parse_bytes, parse_duration};
@@ -120,20 +120,20 @@ pub(crate) struct MoveForecast {
 
 impl MoveForecast {
     fn new(plan: MovePlan, capacity: &CapacityReport) -> Self {
-        let with_both = capacity.ratio_with(plan.needed_bytes);
+        let both_copies_ppm = capacity.ratio_with(plan.needed_bytes);
         let ceiling = capacity.move_ceiling_ppm(plan.released_bytes > plan.needed_bytes, 0);
-        let peak_ppm = with_both.min(ceiling).max(capacity.ratio_ppm);
+        let peak_ppm = both_copies_ppm.min(ceiling).max(capacity.ratio_ppm);
 
         Self {
             plan,
             peak_ppm,
-            final_ppm: with_both.saturating_sub(capacity.share_ppm(plan.released_bytes)),
-            waits_for_space: with_both > peak_ppm,
+            final_ppm: both_copies_ppm.saturating_sub(capacity.share_ppm(plan.released_bytes)),
+            waits_for_space: both_copies_ppm > peak_ppm,
         }
     }
 }
 
-fn describe_plan(forecast: &MoveForecast) -> String {
+fn describe_forecast(forecast: &MoveForecast) -> String {
     let plan = &forecast.plan;
     let fullness = |ratio_ppm| {
         CapacityReport {
@@ -188,7 +188,7 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
             store.plan_move(&request).await?,
             &store.status().await?.capacity,
         );
-        return context.format.print(&forecast, describe_plan);
+        return context.format.print(&forecast, describe_forecast);
     }
 
     let number = store.start_move(request).await?;
@@ -201,7 +201,9 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
     } else {
         store.job(number).await?
     };
-    context.format.print(&explained(store, job).await, describe)
+    context
+        .format
+        .print(&job_progress(store, job).await, describe)
 }
 
 pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCommand) -> Outcome {
@@ -277,7 +279,7 @@ async fn set_rule(
     }
 
     let removes_now = rule.destination().is_none() && plan.is_none_or(|plan| plan.objects > 0);
-    consent::at_a_terminal(
+    consent::confirm_if_interactive(
         consent.yes || !removes_now,
         &format!("This rule will {effect}."),
     )

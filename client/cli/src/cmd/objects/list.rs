@@ -10,7 +10,7 @@ use crate::exit::Failure;
 use crate::output::{Listing, bytes, time};
 
 /// Number of entries per request, which is the metadata nodes' limit.
-const PAGE: u64 = 1000;
+const PAGE_SIZE: u64 = 1000;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct LsArgs {
@@ -50,7 +50,7 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     } = args;
     let (bucket, prefix) = place.split_once('/').unwrap_or((&place, ""));
     let bucket = parse_bucket(bucket).map_err(Failure::usage)?;
-    let mut left = limit.unwrap_or(u64::MAX);
+    let mut remaining = limit.unwrap_or(u64::MAX);
 
     if versions {
         let listing = VersionListing {
@@ -62,13 +62,13 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
             with_history: true,
             limit: 0,
         };
-        return ls_versions(context, listing, left).await;
+        return ls_versions(context, listing, remaining).await;
     }
 
     if removed {
         // Entries are sorted by name, then by version, oldest first.
         let after = after.map(|name| (name, former.unwrap_or(u64::MAX)));
-        return ls_removed(context, bucket, prefix, after, left).await;
+        return ls_removed(context, bucket, prefix, after, remaining).await;
     }
 
     let store = context.connect().await?;
@@ -76,9 +76,9 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     let mut after = after;
     let mut more = true;
 
-    while more && left > 0 {
-        let page = left.min(PAGE) as u32;
-        let (entries, goes_on) = match &delimiter {
+    while more && remaining > 0 {
+        let page = remaining.min(PAGE_SIZE) as u32;
+        let (entries, is_truncated) = match &delimiter {
             Some(delimiter) => {
                 store
                     .list_delimited(bucket.clone(), prefix, delimiter, after.clone(), page)
@@ -93,8 +93,8 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
         };
 
         listing.page(&entries, object_row)?;
-        left -= (entries.len() as u64).min(left);
-        more = goes_on;
+        remaining -= (entries.len() as u64).min(remaining);
+        more = is_truncated;
         after = entries.last().map(|e| e.name().clone()).or(after);
     }
 
@@ -131,22 +131,22 @@ async fn ls_removed(
     bucket: BucketName,
     prefix: &str,
     mut after: Option<(ObjectName, u64)>,
-    mut left: u64,
+    mut remaining: u64,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let columns = &["size", "removed", "until", "version", "name", "cid"];
     let mut listing = Listing::new(context.format, columns);
     let mut more = true;
 
-    while more && left > 0 {
-        let page = left.min(PAGE) as u32;
-        let (entries, goes_on) = store
+    while more && remaining > 0 {
+        let page = remaining.min(PAGE_SIZE) as u32;
+        let (entries, is_truncated) = store
             .trash(bucket.clone(), prefix.to_string(), after.clone(), page)
             .await?;
 
         listing.page(&entries, removed_row)?;
-        left -= (entries.len() as u64).min(left);
-        more = goes_on;
+        remaining -= (entries.len() as u64).min(remaining);
+        more = is_truncated;
         after = entries
             .last()
             .map(|e| (e.name.clone(), e.version))
@@ -189,7 +189,7 @@ fn removed_row(entry: &TrashEntry) -> Vec<String> {
 async fn ls_versions(
     context: &Context,
     mut request: VersionListing,
-    mut left: u64,
+    mut remaining: u64,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let mut listing = Listing::new(
@@ -200,13 +200,13 @@ async fn ls_versions(
     );
     let mut more = true;
 
-    while more && left > 0 {
-        request.limit = left.min(PAGE) as u32;
-        let (entries, goes_on) = store.versions(request.clone()).await?;
+    while more && remaining > 0 {
+        request.limit = remaining.min(PAGE_SIZE) as u32;
+        let (entries, is_truncated) = store.versions(request.clone()).await?;
         listing.page(&entries, version_row)?;
 
-        left = left.saturating_sub(entries.len() as u64);
-        more = goes_on;
+        remaining = remaining.saturating_sub(entries.len() as u64);
+        more = is_truncated;
         request.after = entries.last().map(|last| last.name.clone());
         request.after_version = entries.last().map(|last| last.version);
     }

@@ -7,7 +7,7 @@ use wmall_transfer::migrate::{MigrationEvent, MigrationOptions, MigrationSummary
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::bytes;
-use crate::progress::Shown;
+use crate::progress::ProgressDisplay;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct MigrateArgs {
@@ -44,7 +44,7 @@ pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Fai
         MigrationEvent::Problem(text) => eprintln!("problem: {text}"),
         MigrationEvent::Skipped(text) => eprintln!("skipped {text}"),
         MigrationEvent::Copying { bytes } => {
-            bar = Some(Shown::new("migrate", bytes, true, context.quiet))
+            bar = Some(ProgressDisplay::new("migrate", bytes, true, context.quiet))
         }
         MigrationEvent::Copied { bytes } => bar.iter().for_each(|bar| bar.advance(bytes)),
         MigrationEvent::Importing => {

@@ -84,7 +84,7 @@ pub(crate) struct MirrorArgs {
 
 /// Opens the source or destination of a mirror: an `s3://` URL, or a bucket in the cluster that
 /// `config` describes.
-async fn side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcome<Side> {
+async fn open_side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcome<Side> {
     let on_s3 = place.strip_prefix("s3://");
     let place = on_s3.unwrap_or(place);
     let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
@@ -114,14 +114,14 @@ async fn side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcom
 
 fn cache_directory() -> Option<PathBuf> {
     let variable = |name| std::env::var_os(name).map(PathBuf::from);
-    let of_user = || {
+    let user_cache = || {
         Some(
             variable("XDG_CACHE_HOME")
                 .or(variable("HOME").map(|home| home.join(".cache")))?
                 .join("wmall"),
         )
     };
-    variable("CACHE_DIRECTORY").or_else(of_user)
+    variable("CACHE_DIRECTORY").or_else(user_cache)
 }
 
 pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
@@ -147,7 +147,7 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
     options.cache = cache_directory();
 
     let open = async |source: &str, suffix: &str| -> Outcome<Mirror> {
-        let source = side(context, source, args.source_config.clone()).await?;
+        let source = open_side(context, source, args.source_config.clone()).await?;
         let destination = format!(
             "{}{suffix}",
             args.dest
@@ -157,7 +157,7 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         );
         Ok(Mirror::new(
             source,
-            side(context, &destination, args.dest_config.clone()).await?,
+            open_side(context, &destination, args.dest_config.clone()).await?,
             options.clone(),
         )?)
     };
@@ -180,21 +180,21 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
 
     // An error in the first pass ends the command even with `--watch`, because the arguments may be
     // wrong.
-    let mut shown = show(context, &mirror.pass().await?, &args);
+    let mut outcome = report_pass(context, &mirror.pass().await?, &args);
     if !args.watch {
-        return shown;
+        return outcome;
     }
 
     loop {
-        let has_failed = shown.is_err();
-        if let Err(failure) = shown {
+        let has_failed = outcome.is_err();
+        if let Err(failure) = outcome {
             let _ = failure.report(context.format);
         }
 
         tokio::time::sleep(args.interval.max(MIN_INTERVAL)).await;
-        shown = match mirror.pass().await {
+        outcome = match mirror.pass().await {
             Ok(summary) if is_uneventful(&summary) && !has_failed => Ok(()),
-            Ok(summary) => show(context, &summary, &args),
+            Ok(summary) => report_pass(context, &summary, &args),
             Err(error) => Err(error.into()),
         };
     }
@@ -219,11 +219,11 @@ async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], args: &Mirro
 
     let mut summary = mirrors[0].pass().await?;
     summary += mirrors[1].pass().await?;
-    show(context, &summary, args)
+    report_pass(context, &summary, args)
 }
 
 /// Prints the summary of a pass. Returns an error if any object failed.
-fn show(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcome {
+fn report_pass(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcome {
     let MirrorSummary {
         copied,
         unchanged,
@@ -267,11 +267,11 @@ fn show(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcom
 
     Err(
         Failure::check("incomplete", format!("{failed} object(s) failed"))
-            .hint(remedy(summary, args)),
+            .hint(failure_hint(summary, args)),
     )
 }
 
-fn remedy(summary: &MirrorSummary, args: &MirrorArgs) -> String {
+fn failure_hint(summary: &MirrorSummary, args: &MirrorArgs) -> String {
     if summary.newer == 0 || !matches!(args.if_newer, IfNewerArg::Fail) {
         return "fix the causes above, and the next pass retries; \
                 `--verify` on the mirror that wrote a damaged copy repairs it"
@@ -288,12 +288,12 @@ fn remedy(summary: &MirrorSummary, args: &MirrorArgs) -> String {
 
     format!(
         "copy what SOURCE has forgotten back with `{}`, or give it up with `--if-newer replace`",
-        copy_back(args)
+        reverse_mirror_command(args)
     )
 }
 
 /// Returns the command line that mirrors in the opposite direction without overwriting newer data.
-fn copy_back(args: &MirrorArgs) -> String {
+fn reverse_mirror_command(args: &MirrorArgs) -> String {
     let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let places = args
         .dest

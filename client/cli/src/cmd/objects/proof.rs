@@ -25,7 +25,11 @@ pub(crate) struct ProofArgs {
     pub(crate) chunk: usize,
 }
 
-pub(crate) async fn make(context: &Context, cid: FileId, chunk: usize) -> Result<(), Failure> {
+pub(crate) async fn create_proof(
+    context: &Context,
+    cid: FileId,
+    chunk: usize,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     let (manifest, _) = store.manifest(&Source::File(cid)).await?;
     store.close().await;
@@ -54,8 +58,8 @@ pub(crate) struct VerifyProofArgs {
     pub(crate) data: Option<PathBuf>,
 }
 
-pub(crate) fn check(proof: &Path, cid: FileId, data: Option<&Path>) -> Result<(), Failure> {
-    let text = read(proof, MAX_PROOF_BYTES)?;
+pub(crate) fn verify_proof(proof: &Path, cid: FileId, data: Option<&Path>) -> Result<(), Failure> {
+    let text = read_limited(proof, MAX_PROOF_BYTES)?;
     let parsed: InclusionProof = serde_json::from_slice(&text).map_err(|e| {
         Failure::check(
             "bad_proof",
@@ -64,7 +68,7 @@ pub(crate) fn check(proof: &Path, cid: FileId, data: Option<&Path>) -> Result<()
     })?;
 
     let verdict = match data {
-        Some(path) => parsed.verify_bytes(cid, &read(path, u64::from(MAX_CHUNK_SIZE))?),
+        Some(path) => parsed.verify_bytes(cid, &read_limited(path, u64::from(MAX_CHUNK_SIZE))?),
         None => parsed.verify(cid),
     };
     verdict.map_err(|e| Failure::check("bad_proof", e.to_string()))?;
@@ -81,7 +85,7 @@ pub(crate) fn check(proof: &Path, cid: FileId, data: Option<&Path>) -> Result<()
     ))
 }
 
-fn read(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
+fn read_limited(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
     let failed = |e: std::io::Error| Failure::local(format!("cannot read {}", path.display()), &e);
     let length = std::fs::metadata(path).map_err(failed)?.len();
     if length > limit {

@@ -52,8 +52,8 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
 
     if recursive && removed {
         let remote = parse_remote(&source)?;
-        let what = format!("This permanently deletes every removed version under {source}.");
-        consent::explicit(yes || dry_run, &what, "add --yes").await?;
+        let warning = format!("This permanently deletes every removed version under {source}.");
+        consent::require_confirmation(yes || dry_run, &warning, "add --yes").await?;
 
         tree::change(context, remote, PrefixChange::PurgeRemoved, dry_run).await?;
         if !dry_run {
@@ -64,10 +64,10 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
 
     if recursive {
         let remote = parse_remote(&source)?;
-        let what = format!("This permanently deletes every object under {source}.");
-        consent::explicit(
+        let warning = format!("This permanently deletes every object under {source}.");
+        consent::require_confirmation(
             yes || dry_run || !purge,
-            &what,
+            &warning,
             "add --yes, or omit --purge",
         )
         .await?;

@@ -95,7 +95,7 @@ pub(crate) struct Sealing {
 
 /// Loads or creates a reader key. The reminder to back up a new key ignores `--quiet`, because a
 /// lost key cannot be replaced.
-fn reader_key(identity_dir: &Path) -> Result<ReaderKey, Failure> {
+fn load_or_create_reader_key(identity_dir: &Path) -> Result<ReaderKey, Failure> {
     let (key, created) = ReaderKey::load_or_create(identity_dir)?;
     if let Some(path) = created {
         eprintln!(
@@ -106,7 +106,7 @@ fn reader_key(identity_dir: &Path) -> Result<ReaderKey, Failure> {
     Ok(key)
 }
 
-fn own_identity(context: &Context) -> Result<PathBuf, Failure> {
+fn own_identity_dir(context: &Context) -> Result<PathBuf, Failure> {
     Ok(ClientConfig::load_for_store(&context.config_file()?)?.identity_dir)
 }
 
@@ -116,7 +116,10 @@ pub(super) async fn init(
     bucket: &BucketName,
 ) -> Result<(), Failure> {
     store
-        .seal_bucket(bucket, &reader_key(&own_identity(context)?)?)
+        .seal_bucket(
+            bucket,
+            &load_or_create_reader_key(&own_identity_dir(context)?)?,
+        )
         .await?;
     context.confirm(format!("sealed bucket {bucket}"));
     Ok(())
@@ -124,7 +127,7 @@ pub(super) async fn init(
 
 async fn show(context: &Context, store: &Client, bucket: &BucketName) -> Result<(), Failure> {
     let keyring = store.keyring(bucket).await?;
-    let key = ReaderKey::load(&own_identity(context)?).ok().flatten();
+    let key = ReaderKey::load(&own_identity_dir(context)?).ok().flatten();
     let secrets = keyring
         .as_ref()
         .and_then(|keyring| keyring.open::<Vec<[u8; 32]>>(&key?));
@@ -169,7 +172,7 @@ async fn show(context: &Context, store: &Client, bucket: &BucketName) -> Result<
 pub(crate) async fn run(context: &Context, command: SealCommand) -> Result<(), Failure> {
     let (bucket, change, done) = match command {
         SealCommand::Key { identity_dir } => {
-            let directory = identity_dir.map_or_else(|| own_identity(context), Ok)?;
+            let directory = identity_dir.map_or_else(|| own_identity_dir(context), Ok)?;
             if !directory.join("cert.pem").is_file() {
                 return Err(Failure::usage(format!(
                     "{} is not an identity directory",
@@ -178,7 +181,7 @@ pub(crate) async fn run(context: &Context, command: SealCommand) -> Result<(), F
                 .hint("give the `identity_dir` of a client's or a gateway's configuration"));
             }
 
-            let key = reader_key(&directory)?;
+            let key = load_or_create_reader_key(&directory)?;
             let shown = Reader {
                 reader: key.id().to_string(),
                 owner_key: Hex(key.owner_key()),

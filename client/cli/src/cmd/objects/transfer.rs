@@ -21,7 +21,7 @@ use crate::cmd::parse::{
 use crate::exit::Failure;
 use crate::format::Format;
 use crate::output;
-use crate::progress::Shown;
+use crate::progress::ProgressDisplay;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PutArgs {
@@ -148,7 +148,7 @@ async fn put_one(
     };
     let object = match target.map(parse).transpose()? {
         Some((bucket, Some(name))) if !name.as_str().ends_with('/') => Some((bucket, name)),
-        Some((bucket, prefix)) => Some((bucket, own_name(prefix.as_ref(), path, stdin)?)),
+        Some((bucket, prefix)) => Some((bucket, append_file_name(prefix.as_ref(), path, stdin)?)),
         None => None,
     };
     let stored = object
@@ -158,19 +158,19 @@ async fn put_one(
     let file = if stdin {
         None
     } else {
-        Some(Input::open(path).await?)
+        Some(InputFile::open(path).await?)
     };
 
     let store = context.connect().await?;
-    let shown = Shown::new(
+    let bar = ProgressDisplay::new(
         "put",
-        file.as_ref().map_or(0, Input::size),
+        file.as_ref().map_or(0, InputFile::size),
         true,
         context.quiet,
     );
     let options = PutOptions {
         object,
-        progress: Some(shown.callback()),
+        progress: Some(bar.callback()),
         ..options
     };
 
@@ -178,7 +178,7 @@ async fn put_one(
         Some(input) => input.put(&store, options).await?,
         None => store.put(&mut tokio::io::stdin(), &options).await?,
     };
-    drop(shown);
+    drop(bar);
     store.close().await;
 
     if summary.known_chunks > 0 {
@@ -203,13 +203,13 @@ fn condition(absent: bool, file: Option<FileId>) -> Condition {
 }
 
 /// A file to upload, with its metadata at the time it was opened.
-struct Input {
+struct InputFile {
     path: PathBuf,
     file: File,
-    before: std::fs::Metadata,
+    initial_metadata: std::fs::Metadata,
 }
 
-impl Input {
+impl InputFile {
     async fn open(path: &Path) -> Result<Self, Failure> {
         let failed = |e| Failure::local(format!("cannot read {}", path.display()), &e);
         let file = File::open(path).await.map_err(failed)?;
@@ -222,19 +222,19 @@ impl Input {
         Ok(Self {
             path: path.to_path_buf(),
             file,
-            before,
+            initial_metadata: before,
         })
     }
 
     fn size(&self) -> u64 {
-        self.before.len()
+        self.initial_metadata.len()
     }
 
     /// Uploads the file. Fails without committing if the file changed during the upload, because the result
     /// could mix old and new content.
     async fn put(mut self, store: &Client, mut options: PutOptions) -> Result<PutSummary, Failure> {
         // A pipe or device cannot be rewound, and has no size or modification time to compare.
-        if !self.before.is_file() {
+        if !self.initial_metadata.is_file() {
             return Ok(store.put(&mut self.file, &options).await?);
         }
 
@@ -247,7 +247,7 @@ impl Input {
             .into_std()
             .await;
         let path = self.path.clone();
-        let before = self.before.clone();
+        let before = self.initial_metadata.clone();
 
         options.before_commit = Some(Arc::new(move |_, size| {
             let after = handle.metadata();
@@ -256,10 +256,10 @@ impl Input {
                 source,
             })?;
 
-            let same = after.len() == before.len()
+            let is_unchanged = after.len() == before.len()
                 && size == after.len()
                 && after.modified().ok() == before.modified().ok();
-            if same {
+            if is_unchanged {
                 return Ok(());
             }
 
@@ -278,7 +278,11 @@ impl Input {
 }
 
 /// Appends the file's own name to a prefix.
-fn own_name(prefix: Option<&ObjectName>, file: &Path, stdin: bool) -> Result<ObjectName, Failure> {
+fn append_file_name(
+    prefix: Option<&ObjectName>,
+    file: &Path,
+    stdin: bool,
+) -> Result<ObjectName, Failure> {
     let name = file.file_name().filter(|_| !stdin).and_then(|n| n.to_str());
     let unnamed = || {
         Failure::usage("the input has no file name to append after the slash")
@@ -339,8 +343,8 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
 
     let size = download.length();
     let is_whole = download.length() == download.size();
-    let shown = Shown::new("get", size, true, context.quiet);
-    let progress = Some(shown.callback());
+    let bar = ProgressDisplay::new("get", size, true, context.quiet);
+    let progress = Some(bar.callback());
 
     let out = destination(args.out, &source)?;
     let failed = |e| Failure::local(format!("cannot write {}", out.display()), &e);
@@ -356,13 +360,13 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
         && size >= MIN_RESUMED_BYTES
         && let Some((part, directory)) = open_part(&out, size).map_err(failed)?
     {
-        let fetched = part.fill(&download, None, shown.callback()).await?;
+        let fetched = part.fill(&download, None, bar.callback()).await?;
         part.publish()
             .and_then(|()| directory.sync_all())
             .map_err(failed)?;
 
         if fetched < size {
-            shown.clear();
+            bar.clear();
             context.confirm(format!(
                 "resumed: {} were already downloaded",
                 output::bytes(size - fetched)
@@ -375,7 +379,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
         file.publish().map_err(failed)?;
     }
 
-    drop(shown);
+    drop(bar);
     store.close().await;
     Ok(())
 }

@@ -5,7 +5,7 @@ use wmall_client::{Source, VerifyReport};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_source;
 use crate::exit::Failure;
-use crate::progress::Shown;
+use crate::progress::ProgressDisplay;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {
@@ -21,14 +21,14 @@ pub(crate) struct VerifyArgs {
 pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Result<(), Failure> {
     let store = context.connect().await?;
     let (manifest, _) = store.manifest(source).await?;
-    let shown = Shown::new(
+    let bar = ProgressDisplay::new(
         "verify",
         manifest.chunks().len() as u64,
         false,
         context.quiet,
     );
-    let report = store.verify(source, deep, Some(shown.callback())).await?;
-    drop(shown);
+    let report = store.verify(source, deep, Some(bar.callback())).await?;
+    drop(bar);
     store.close().await;
 
     context.format.print(&report, describe)?;

@@ -7,9 +7,9 @@ use crate::cmd::chain::amount::AmountArgs;
 use crate::cmd::chain::prelude::*;
 
 /// Pause between two passes of `relay --watch`.
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a pass with a failure. It is longer, because retries cost fees.
-const RETRY: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PeerArgs {
@@ -30,10 +30,10 @@ pub(crate) enum BridgeCommand {
         peer: PeerArgs,
         /// On the asset's own chain: the asset to lock.
         #[arg(long, group = "side", value_name = "ASSET")]
-        lock: Option<AssetOf>,
+        lock: Option<AssetArg>,
         /// On the other chain: the peer's asset for which to issue vouchers.
         #[arg(long, group = "side", value_name = "ASSET")]
-        vouchers: Option<AssetOf>,
+        vouchers: Option<AssetArg>,
         /// Symbol of the vouchers. [default: that of the peer's asset]
         #[arg(long, requires = "vouchers")]
         symbol: Option<String>,
@@ -118,8 +118,8 @@ pub(crate) struct Relay {
 }
 
 /// Delivers or refunds every open transfer between two chains, in both directions.
-async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Outcome<Relay> {
-    let mut done = Relay::default();
+async fn relay_once(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Outcome<Relay> {
+    let mut counts = Relay::default();
     for (from, to) in [(one, other), (other, one)] {
         let id = from.link(&to.genesis().id().0.0).await?.peer;
         for transfer in from
@@ -129,15 +129,15 @@ async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Outcome<
             .filter(|transfer| transfer.peer == id)
         {
             match from.relay(to, key, transfer).await {
-                Ok(Relayed::Delivered) => done.delivered += 1,
-                Ok(Relayed::Refunded) => done.refunded += 1,
+                Ok(Relayed::Delivered) => counts.delivered += 1,
+                Ok(Relayed::Refunded) => counts.refunded += 1,
                 Err(error) => {
                     eprintln!(
                         "transfer {} to chain {:.16}: {error}",
                         transfer.id,
                         Hex(id).to_string()
                     );
-                    done.failed += 1;
+                    counts.failed += 1;
                 }
             }
         }
@@ -147,7 +147,7 @@ async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Outcome<
     // refund needs only one side.
     one.follow_peer(other, key).await?;
     other.follow_peer(one, key).await?;
-    Ok(done)
+    Ok(counts)
 }
 
 async fn relay(
@@ -166,7 +166,7 @@ async fn relay(
     };
 
     loop {
-        let pause = match pass(chains.0, chains.1, key).await {
+        let pause = match relay_once(chains.0, chains.1, key).await {
             Ok(done) if !watch && done.failed == 0 => return print(&done),
             Ok(done) if !watch => {
                 print(&done)?;
@@ -178,11 +178,17 @@ async fn relay(
                 delivered: 0,
                 refunded: 0,
                 failed: 0,
-            }) => POLL,
-            Ok(done) => print(&done).map(|()| if done.failed == 0 { POLL } else { RETRY })?,
+            }) => POLL_INTERVAL,
+            Ok(done) => print(&done).map(|()| {
+                if done.failed == 0 {
+                    POLL_INTERVAL
+                } else {
+                    RETRY_INTERVAL
+                }
+            })?,
             Err(failure) => {
                 eprintln!("warning: {}; trying again", failure.reason());
-                RETRY
+                RETRY_INTERVAL
             }
         };
         tokio::time::sleep(pause).await;
@@ -201,14 +207,14 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         links,
     };
 
-    let labels = Labels::of(
+    let labels = AssetLabels::fetch(
         chain,
         Vec::from_iter(shown.peers.iter().map(|peer| peer.asset)),
     )
     .await;
     let short = |id: [u8; 32]| format!("{:.16}", Hex(id).to_string());
 
-    let peer = |peer: &Peer| {
+    let peer_row = |peer: &Peer| {
         let side = if peer.is_voucher {
             format!("issues {}", labels.name(peer.asset))
         } else {
@@ -227,23 +233,23 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         ]
     };
 
-    let transfer = |one: &Transfer| {
+    let transfer_row = |pending: &Transfer| {
         let amount = shown
             .peers
             .iter()
-            .find(|peer| peer.chain == one.peer)
-            .map(|peer| labels.show(peer.asset, one.units));
+            .find(|peer| peer.chain == pending.peer)
+            .map(|peer| labels.show(peer.asset, pending.units));
         vec![
-            one.id.to_string(),
-            short(one.peer),
+            pending.id.to_string(),
+            short(pending.peer),
             amount.unwrap_or_default(),
-            one.to.address(),
-            time(one.deadline_ms),
+            pending.to.address(),
+            time(pending.deadline_ms),
         ]
     };
 
     context.format.print(&shown, |Bridges { peers, open, .. }| {
-        let peers = table(&["peer", "epoch", "this chain"], peers.iter().map(peer));
+        let peers = table(&["peer", "epoch", "this chain"], peers.iter().map(peer_row));
         if open.is_empty() {
             peers
         } else {
@@ -251,7 +257,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
                 "{peers}\n\n{}",
                 table(
                     &["transfer", "peer", "amount", "to", "deadline"],
-                    open.iter().map(transfer)
+                    open.iter().map(transfer_row)
                 )
             )
         }
@@ -259,7 +265,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeCommand) -> Outcome {
-    let open = |args: PeerArgs| match context.with_config(args.peer).chain()? {
+    let open_peer = |args: PeerArgs| match context.with_config(args.peer).chain()? {
         peer if peer.genesis().id() == chain.genesis().id() => {
             Err(Failure::usage("--peer names this chain itself")
                 .hint("give the other chain's configuration"))
@@ -276,7 +282,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             symbol,
             out,
         } => {
-            let peer = open(peer)?;
+            let peer = open_peer(peer)?;
             let body = match chain.repointing(&peer).await? {
                 Some(body) => body,
                 None => peer.connection(side(chain, &peer, lock, vouchers, symbol).await?),
@@ -291,7 +297,10 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             propose(
                 context,
                 chain,
-                chain.repointing(&open(peer)?).await?.ok_or_else(none)?,
+                chain
+                    .repointing(&open_peer(peer)?)
+                    .await?
+                    .ok_or_else(none)?,
                 &out,
             )
             .await
@@ -301,7 +310,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
                 context,
                 chain,
                 Act::Pause {
-                    peer: open(peer)?.genesis().id().0.0,
+                    peer: open_peer(peer)?.genesis().id().0.0,
                     paused,
                 }
                 .body(),
@@ -317,11 +326,11 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             reference,
             execute: args,
         } => {
-            let other = open(peer)?;
+            let other = open_peer(peer)?;
             let peer = other.genesis().id().0.0;
             let to = to.checked(chain).await?;
             let (_, units) = amount
-                .of(chain, &AssetOf::Id(chain.peer(&peer).await?.asset))
+                .resolve(chain, &AssetArg::Id(chain.peer(&peer).await?.asset))
                 .await?;
 
             // Check that the other chain has connected to this one. Other errors are ignored,
@@ -349,7 +358,13 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             .await
         }
         BridgeCommand::Relay { peer, watch, sign } => {
-            relay(context, (chain, &open(peer)?), &load(&sign.key)?, watch).await
+            relay(
+                context,
+                (chain, &open_peer(peer)?),
+                &load_key_file(&sign.key)?,
+                watch,
+            )
+            .await
         }
         BridgeCommand::Ls => list(context, chain).await,
     }
@@ -360,8 +375,8 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
 async fn side(
     chain: &ChainClient,
     peer: &ChainClient,
-    lock: Option<AssetOf>,
-    vouchers: Option<AssetOf>,
+    lock: Option<AssetArg>,
+    vouchers: Option<AssetArg>,
     symbol: Option<String>,
 ) -> Outcome<Side> {
     let Some(asset) = vouchers else {

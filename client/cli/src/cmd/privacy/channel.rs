@@ -87,31 +87,31 @@ struct Member {
     address: Option<String>,
 }
 
-fn directory(context: &Context) -> Outcome<PathBuf> {
+fn channels_dir(context: &Context) -> Outcome<PathBuf> {
     Ok(context.config_file()?.with_file_name("channels"))
 }
 
-fn config_of(context: &Context, name: &str) -> Outcome<PathBuf> {
-    Ok(directory(context)?.join(format!("{name}.toml")))
+fn channel_config_path(context: &Context, name: &str) -> Outcome<PathBuf> {
+    Ok(channels_dir(context)?.join(format!("{name}.toml")))
 }
 
-fn failed(error: &dyn std::error::Error) -> Failure {
+fn setup_failure(error: &dyn std::error::Error) -> Failure {
     Failure::local("cannot set up the channel", error)
 }
 
 /// Writes this client's configuration file for a channel, unless the file exists, and prints how to
 /// use it.
-fn remember(
+fn save_channel_config(
     context: &Context,
     name: &str,
     genesis: &Path,
     validators: &[MetadataAddress],
 ) -> Outcome {
-    let file = config_of(context, name)?;
-    let own = context.client_config()?;
+    let file = channel_config_path(context, name)?;
+    let main_config = context.client_config()?;
     if !file.exists() {
-        let [identity_dir, genesis] = [&own.identity_dir, genesis]
-            .map(|path| std::path::absolute(path).map_err(|e| failed(&e)));
+        let [identity_dir, genesis] = [&main_config.identity_dir, genesis]
+            .map(|path| std::path::absolute(path).map_err(|e| setup_failure(&e)));
         let validators = validators
             .iter()
             .map(|validator| init::rpc_address(&validator.address).into())
@@ -122,13 +122,13 @@ fn remember(
             access: None,
         });
 
-        create_directory(&directory(context)?)?;
+        create_directory(&channels_dir(context)?)?;
         write_config(
             &file,
             ClientConfig {
                 identity_dir: identity_dir?,
                 chain,
-                ..own
+                ..main_config
             }
             .to_text(),
         )?;
@@ -142,7 +142,7 @@ fn remember(
 
 /// Fails if this client already has a different channel with this name.
 fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome {
-    let file = config_of(context, name)?;
+    let file = channel_config_path(context, name)?;
     if file.exists()
         && Some(context.with_config(file.clone()).chain()?.genesis().id())
             != genesis.load().ok().map(|new| new.id())
@@ -166,8 +166,8 @@ async fn join(
     epoch: Option<u64>,
 ) -> Outcome {
     let files = GenesisFiles::new(genesis);
-    let id = files.load().map_err(|e| failed(&e))?.id();
-    let sections = files.sections().map_err(|e| failed(&e))?;
+    let id = files.load().map_err(|e| setup_failure(&e))?.id();
+    let sections = files.sections().map_err(|e| setup_failure(&e))?;
     let name = channel_name(&sections).and_then(|name| NodeName::new(name).ok());
     let name = name.ok_or_else(|| {
         Failure::usage(format!(
@@ -181,7 +181,7 @@ async fn join(
     let user = init::store_name(Some(name), &validator.name)?;
     check_name(context, name, &files)?;
     let file = dir.join("validator.toml");
-    if copy.exists() && copy.load().map_err(|e| failed(&e))?.id() != id
+    if copy.exists() && copy.load().map_err(|e| setup_failure(&e))?.id() != id
         || file.exists() && !copy.exists()
     {
         return Err(
@@ -190,10 +190,10 @@ async fn join(
         );
     }
 
-    let asked = async {
+    let fetch_epoch = async {
         Ok::<_, Failure>(
             context
-                .with_config(config_of(context, name)?)
+                .with_config(channel_config_path(context, name)?)
                 .chain()?
                 .validators()
                 .await?
@@ -202,7 +202,7 @@ async fn join(
     };
     let epoch = match epoch {
         Some(epoch) => epoch,
-        None => asked.await.map_err(|_| {
+        None => fetch_epoch.await.map_err(|_| {
             Failure::usage("the channel's epoch is unknown")
                 .hint("pass --epoch; a member's `wmall channel ls` shows it")
         })?,
@@ -210,7 +210,7 @@ async fn join(
 
     let scope = |bucket: Result<_, _>| {
         Ok::<_, Failure>(Scope {
-            bucket: Some(bucket.map_err(|e| failed(&e))?),
+            bucket: Some(bucket.map_err(|e| setup_failure(&e))?),
             access: Access::Write,
         })
     };
@@ -220,7 +220,7 @@ async fn join(
     ];
 
     create_directory(dir)?;
-    let equipped = init::equip(
+    let equipped = init::provision_validator(
         &context.connect().await?,
         &context.client_config()?,
         dir,
@@ -246,10 +246,10 @@ async fn join(
     }
     let config = Config::load(&file)?;
     if !config.raw.key.exists() {
-        wmall_chain::init(&config, InitOptions::default()).map_err(|e| failed(&e))?;
+        wmall_chain::init(&config, InitOptions::default()).map_err(|e| setup_failure(&e))?;
     }
 
-    let key = load(&config.raw.key)?;
+    let key = load_key_file(&config.raw.key)?;
     let request = dir.join("ready");
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
     replace(
@@ -268,7 +268,7 @@ async fn join(
         file.display(),
         request.display()
     ))?;
-    remember(
+    save_channel_config(
         context,
         name,
         &dir.join("genesis"),
@@ -278,7 +278,7 @@ async fn join(
 
 /// Queries the channel that `config` describes. A failure is recorded in the result, so that the
 /// other channels are still listed.
-async fn describe(context: &Context, config: PathBuf) -> Channel {
+async fn read_channel(context: &Context, config: PathBuf) -> Channel {
     let name = config
         .file_stem()
         .unwrap_or_default()
@@ -313,7 +313,7 @@ async fn describe(context: &Context, config: PathBuf) -> Channel {
 }
 
 async fn list(context: &Context) -> Outcome {
-    let entries = std::fs::read_dir(directory(context)?)
+    let entries = std::fs::read_dir(channels_dir(context)?)
         .into_iter()
         .flatten()
         .flatten()
@@ -325,7 +325,8 @@ async fn list(context: &Context) -> Outcome {
     files.sort();
 
     let channels =
-        futures_util::future::join_all(files.into_iter().map(|file| describe(context, file))).await;
+        futures_util::future::join_all(files.into_iter().map(|file| read_channel(context, file)))
+            .await;
 
     let rows = |channel: &Channel| {
         let row = |member: String, address: String| {
@@ -360,7 +361,7 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
             let validators = chain.validators.clone();
             check_name(context, name.as_str(), &GenesisFiles::new(&genesis))?;
             init::init(context, chain, Some(name.as_str())).await?;
-            remember(context, name.as_str(), &genesis, &validators)
+            save_channel_config(context, name.as_str(), &genesis, &validators)
         }
         ChannelCommand::Join {
             genesis,
@@ -373,7 +374,7 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
             validator,
             out,
         } => {
-            let file = config_of(context, name.as_str())?;
+            let file = channel_config_path(context, name.as_str())?;
             if !file.exists() {
                 return Err(Failure::check(
                     "not_found",

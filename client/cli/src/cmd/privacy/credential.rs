@@ -18,7 +18,7 @@ const MAX_HOLDERS: usize = 64;
 pub(crate) struct PurposeArgs {
     /// The purpose's owner: an address, id or key file.
     #[arg(value_parser = parse_account)]
-    owner: AccountOf,
+    owner: AccountArg,
     /// Name of the purpose.
     name: String,
 }
@@ -29,7 +29,7 @@ pub(crate) struct OpenArgs {
     name: String,
     /// The issuer whose credentials count: an address, id or key file.
     #[arg(long, value_parser = parse_account, value_name = "ACCOUNT")]
-    issuer: AccountOf,
+    issuer: AccountArg,
     /// An attribute that holders must have, and disclose. All others stay hidden.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_attribute)]
     require: Vec<(String, String)>,
@@ -47,7 +47,7 @@ pub(crate) struct OpenArgs {
     budget: Option<String>,
     /// Symbol or id of the allowance's asset.
     #[arg(long, default_value = "0")]
-    asset: AssetOf,
+    asset: AssetArg,
     #[command(flatten)]
     execute: ExecuteArgs,
 }
@@ -68,7 +68,7 @@ pub(crate) enum CredentialCommand {
     Apply {
         /// The issuer: an address, id or key file.
         #[arg(value_parser = parse_account)]
-        issuer: AccountOf,
+        issuer: AccountArg,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -79,7 +79,7 @@ pub(crate) enum CredentialCommand {
     Certify {
         /// The holders: addresses, ids or key files.
         #[arg(required = true, value_parser = parse_account, value_name = "HOLDER")]
-        holders: Vec<AccountOf>,
+        holders: Vec<AccountArg>,
         /// The value of an attribute. Give one for each.
         #[arg(long, required = true, value_name = "NAME=VALUE", value_parser = parse_attribute)]
         set: Vec<(String, String)>,
@@ -97,7 +97,7 @@ pub(crate) enum CredentialCommand {
     Fetch {
         /// The issuer: an address, id or key file.
         #[arg(value_parser = parse_account)]
-        issuer: AccountOf,
+        issuer: AccountArg,
         /// File to write to.
         #[arg(short = 'O', long, value_name = "FILE")]
         out: PathBuf,
@@ -166,7 +166,7 @@ pub(crate) struct ShownPurpose {
 impl PurposeArgs {
     fn id(self) -> Outcome<PurposeId> {
         Ok(PurposeId {
-            owner: id_of(self.owner)?,
+            owner: account_id_of(self.owner)?,
             name: self.name,
         })
     }
@@ -180,11 +180,11 @@ fn parse_attribute(text: &str) -> Result<(String, String), &'static str> {
 
 /// Returns the given values in the order of the issuer's attributes. Rejects unknown and duplicate
 /// names.
-fn values(issuer: &Issuer, given: &[(String, String)]) -> Outcome<Vec<Option<String>>> {
+fn attribute_values(issuer: &Issuer, given: &[(String, String)]) -> Outcome<Vec<Option<String>>> {
     let value = |name: &String| {
         given
             .iter()
-            .find(|(own, _)| own == name)
+            .find(|(given_name, _)| given_name == name)
             .map(|(_, value)| value.clone())
     };
     let values = Vec::from_iter(issuer.attributes.iter().map(value));
@@ -198,10 +198,10 @@ fn values(issuer: &Issuer, given: &[(String, String)]) -> Outcome<Vec<Option<Str
     Ok(values)
 }
 
-async fn certify(
+async fn certification_body(
     chain: &ChainClient,
     key: wmall_chain_api::KeyFile,
-    holders: Vec<AccountOf>,
+    holders: Vec<AccountArg>,
     set: &[(String, String)],
     week: u64,
     is_plain: bool,
@@ -214,12 +214,12 @@ async fn certify(
 
     let mut certificates = Vec::new();
     let issuer = chain.issuer(&key.account()).await?;
-    let values: Option<Vec<String>> = values(&issuer, set)?.into_iter().collect();
+    let values: Option<Vec<String>> = attribute_values(&issuer, set)?.into_iter().collect();
     let values = values
         .ok_or_else(|| Failure::usage(format!("give --set for each of {:?}", issuer.attributes)))?;
 
     for holder in holders {
-        let holder = id_of(holder)?;
+        let holder = account_id_of(holder)?;
         certificates.push(match is_plain {
             true => WeeklyCertificate {
                 holder,
@@ -238,7 +238,7 @@ async fn certify(
     Ok(Act::Certify { certificates }.body())
 }
 
-async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome {
+async fn open_purpose(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome {
     let OpenArgs {
         name,
         issuer,
@@ -251,7 +251,7 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
         execute: args,
     } = args;
 
-    let issuer = id_of(issuer)?;
+    let issuer = account_id_of(issuer)?;
     let allowance = match allowance.zip(budget) {
         Some((units, budget)) => {
             let info = asset.info(chain).await?;
@@ -269,7 +269,7 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
     let until_ms = now_ms().saturating_add(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
     let terms = PurposeTerms {
         issuer,
-        requires: values(&chain.issuer(&issuer).await?, &require)?,
+        requires: attribute_values(&chain.issuer(&issuer).await?, &require)?,
         until_ms,
         options,
         allowance,
@@ -285,7 +285,7 @@ async fn fetch(
     key: &Path,
     out: &Path,
 ) -> Outcome {
-    let file = chain.credential(&load(key)?, issuer).await?;
+    let file = chain.credential(&load_key_file(key)?, issuer).await?;
     write_secret(out, &file.to_bytes())?;
 
     for certificate in file.certificates() {
@@ -351,7 +351,7 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
         budget,
     }) = terms.allowance
     {
-        let labels = Labels::of(chain, [asset]).await;
+        let labels = AssetLabels::fetch(chain, [asset]).await;
         lines.push(format!(
             "allowance  {}, with {} left",
             labels.show(asset, units),
@@ -405,9 +405,10 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
             attributes,
             execute,
         } => (chain.found_issuer(&execute.key()?, attributes)?, execute),
-        CredentialCommand::Apply { issuer, execute } => {
-            (chain.application(&execute.key()?, id_of(issuer)?)?, execute)
-        }
+        CredentialCommand::Apply { issuer, execute } => (
+            chain.application(&execute.key()?, account_id_of(issuer)?)?,
+            execute,
+        ),
         CredentialCommand::Certify {
             holders,
             set,
@@ -415,7 +416,7 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
             plain,
             execute,
         } => (
-            certify(
+            certification_body(
                 chain,
                 execute.key()?,
                 holders,
@@ -436,7 +437,7 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
                     execute,
                 },
         } => {
-            let (asset, units) = amount.of(chain, &asset).await?;
+            let (asset, units) = amount.resolve(chain, &asset).await?;
             (
                 Act::Pay {
                     purpose: purpose.id()?,
@@ -455,8 +456,8 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
         } => {
             let purpose = purpose.id()?;
             let options = chain.purpose(&purpose).await?.terms.options;
-            let at = options.iter().position(|known| *known == option);
-            let at = at.ok_or_else(|| {
+            let index = options.iter().position(|known| *known == option);
+            let index = index.ok_or_else(|| {
                 Failure::usage(format!("there is no option {option:?}"))
                     .hint(format!("the options are {options:?}"))
             })?;
@@ -464,19 +465,19 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
             (
                 Act::Vote {
                     purpose,
-                    option: at as u8,
+                    option: index as u8,
                 }
                 .body(),
                 execute,
             )
         }
         CredentialCommand::Fetch { issuer, out, sign } => {
-            return fetch(context, chain, id_of(issuer)?, &sign.key, &out).await;
+            return fetch(context, chain, account_id_of(issuer)?, &sign.key, &out).await;
         }
         CredentialCommand::ReturnBudget { name, execute } => {
             (Act::ReturnBudget { name }.body(), execute)
         }
-        CredentialCommand::Open(args) => return open(context, chain, args).await,
+        CredentialCommand::Open(args) => return open_purpose(context, chain, args).await,
         CredentialCommand::Enrol {
             purpose,
             credential,

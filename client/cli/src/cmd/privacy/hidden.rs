@@ -10,7 +10,7 @@ use super::private::ensure_registered;
 use crate::cmd::chain::amount::AmountArgs;
 use crate::cmd::chain::draft::read_draft;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::chain::transaction::{execute_proven, repeated};
+use crate::cmd::chain::transaction::{execute_proven, print_repeated};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct MoveArgs {
@@ -18,7 +18,7 @@ pub(crate) struct MoveArgs {
     pub(super) amount: AmountArgs,
     /// Symbol or id of the asset.
     #[arg(long, default_value = "0")]
-    pub(super) asset: AssetOf,
+    pub(super) asset: AssetArg,
     /// Your own id for the payment, which is public. Sending it again has no effect.
     #[arg(long, value_name = "TEXT")]
     pub(super) reference: Option<String>,
@@ -34,7 +34,7 @@ pub(crate) enum HiddenCommand {
     Enable {
         /// Symbol or id of the asset.
         #[arg(long, default_value = "0")]
-        asset: AssetOf,
+        asset: AssetArg,
         /// Account that must co-sign every payment, and can read its amounts.
         #[arg(long, value_name = "ACCOUNT")]
         auditor: Option<Recipient>,
@@ -65,7 +65,7 @@ pub(crate) enum HiddenCommand {
     Balance {
         /// Symbol or id of the asset.
         #[arg(long, default_value = "0")]
-        asset: AssetOf,
+        asset: AssetArg,
         #[command(flatten)]
         sign: SignArgs,
     },
@@ -108,7 +108,7 @@ pub(crate) struct Audit {
 
 async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: MoveArgs) -> Outcome {
     let key = args.execute.key()?;
-    let (asset, units) = args.amount.of(chain, &args.asset).await?;
+    let (asset, units) = args.amount.resolve(chain, &args.asset).await?;
     if units == 0 || args.execute.shared_account().is_some() {
         return Err(Failure::usage(
             "a hidden payment moves at least 1 unit, for the key's own account",
@@ -136,7 +136,7 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
             .is_same_hidden(&key, &first, payment, asset, units)
             .await;
         if is_same == Some(false) {
-            return Err(Failure::of_result(
+            return Err(Failure::from_result_code(
                 REFERENCE_USED,
                 "the reference was used for a different payment; nothing was sent",
             ));
@@ -146,7 +146,7 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
                 "warning: the first payment's hidden amount cannot be compared with this one"
             );
         }
-        return repeated(context, chain, &first).await;
+        return print_repeated(context, chain, &first).await;
     }
 
     if payment == Payment::Shield && args.execute.payers()?.len() == 1 {
@@ -167,7 +167,7 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
 async fn balance(context: &Context, chain: &ChainClient, asset: AssetId, key: &KeyFile) -> Outcome {
     let pool = chain.pool(asset).await?;
     let mut notes = chain.notes(key).await?;
-    let labels = Labels::of(chain, [asset]).await;
+    let labels = AssetLabels::fetch(chain, [asset]).await;
     notes.retain(|note| note.asset == asset);
     let units = notes
         .iter()
@@ -217,7 +217,7 @@ async fn audit(
     };
 
     let asset = action.asset;
-    let labels = Labels::of(chain, [action.asset]).await;
+    let labels = AssetLabels::fetch(chain, [action.asset]).await;
     let shown = Audit {
         sender,
         asset,
@@ -304,10 +304,16 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
         }
         HiddenCommand::Unshield(args) => pay(context, chain, Payment::Unshield, args).await,
         HiddenCommand::Balance { asset, sign } => {
-            balance(context, chain, asset.id(chain).await?, &load(&sign.key)?).await
+            balance(
+                context,
+                chain,
+                asset.id(chain).await?,
+                &load_key_file(&sign.key)?,
+            )
+            .await
         }
         HiddenCommand::Audit { file, approve, key } => {
-            audit(context, chain, &file, &load(&key.key)?, approve).await
+            audit(context, chain, &file, &load_key_file(&key.key)?, approve).await
         }
     }
 }

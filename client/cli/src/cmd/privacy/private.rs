@@ -159,17 +159,17 @@ pub(super) async fn ensure_registered(
 }
 
 /// The clients and the signing key that a command uses to work on one collection.
-struct Session {
+struct CollectionSession {
     store: Client,
     chain: ChainClient,
     key: KeyFile,
     collection: String,
 }
 
-impl Session {
+impl CollectionSession {
     async fn open(context: &Context, args: CollectionArgs) -> Outcome<Self> {
         Ok(Self {
-            key: load(&args.sign.key)?,
+            key: load_key_file(&args.sign.key)?,
             chain: context.chain()?,
             store: context.connect().await?,
             collection: args.collection,
@@ -181,7 +181,7 @@ impl Session {
     }
 
     /// Signs and executes the action that `act` builds from the collection's name.
-    async fn step(&self, act: impl FnOnce(String) -> Act) -> Outcome {
+    async fn run_action(&self, act: impl FnOnce(String) -> Act) -> Outcome {
         self.chain
             .planner(&self.key)
             .run(act(self.collection.clone()).body())
@@ -198,7 +198,7 @@ impl Session {
         }
 
         ensure_registered(context, &self.chain, &self.key).await?;
-        self.step(|collection| Act::Create {
+        self.run_action(|collection| Act::Create {
             collection,
             bucket: bucket.to_string(),
         })
@@ -217,11 +217,11 @@ impl Session {
     }
 
     /// Adds or removes a member on the chain, and then updates the readers of the existing records.
-    async fn grant(&self, context: &Context, account: Recipient, why: Regrant) -> Outcome {
-        let is_member = why != Regrant::Removed;
+    async fn grant(&self, context: &Context, account: Recipient, regrant: Regrant) -> Outcome {
+        let is_member = regrant != Regrant::Removed;
         let account = account.checked(&self.chain).await?;
         let mut failed = 0;
-        self.step(|collection| Act::SetMember {
+        self.run_action(|collection| Act::SetMember {
             collection,
             account,
             is_member,
@@ -247,7 +247,7 @@ impl Session {
             eprintln!("record {}: {error}", Hex(id));
             failed += 1;
         };
-        let count = self.records().await?.regrant(why, report).await?;
+        let count = self.records().await?.regrant(regrant, report).await?;
 
         let change = if is_member {
             "can now"
@@ -258,7 +258,7 @@ impl Session {
             "{} {change} read {count} records",
             account.address()
         ));
-        if why == Regrant::Added {
+        if regrant == Regrant::Added {
             context.confirm("note: a member that runs release 0.2.0 needs --rewrite");
         }
 
@@ -307,7 +307,9 @@ impl Session {
 
         let id = records.store(content).await?;
         // Keep the stored file even if this call fails, because the transaction may still execute.
-        let committed = self.step(|collection| Act::Commit { collection, id }).await;
+        let committed = self
+            .run_action(|collection| Act::Commit { collection, id })
+            .await;
         committed.inspect_err(|_| {
             eprintln!(
                 "record {} is stored; it counts only if `wmall private ls` lists it",
@@ -346,12 +348,12 @@ async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
     let mut listing = Listing::new(context.format, &["id", "author", "added", "purged"]);
     loop {
         let page = chain.private_records(&collection, after).await?;
-        listing.page(&page, |one| {
+        listing.page(&page, |record| {
             vec![
-                Hex(one.id).to_string(),
-                one.author.address(),
-                time(one.time_ms),
-                one.purged_ms.map_or("-".into(), time),
+                Hex(record.id).to_string(),
+                record.author.address(),
+                time(record.time_ms),
+                record.purged_ms.map_or("-".into(), time),
             ]
         })?;
 
@@ -395,7 +397,7 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
             execute(
                 context,
                 &context.chain()?,
-                registration(&load(&args.sign.key)?),
+                registration(&load_key_file(&args.sign.key)?),
                 &args,
             )
             .await
@@ -405,7 +407,7 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
             bucket,
             immutable,
         } => {
-            Session::open(context, of)
+            CollectionSession::open(context, of)
                 .await?
                 .create(context, bucket, immutable)
                 .await
@@ -416,26 +418,26 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
             revoke,
             rewrite,
         } => {
-            let why = match (revoke, rewrite) {
+            let regrant = match (revoke, rewrite) {
                 (true, _) => Regrant::Removed,
                 (_, true) => Regrant::Rewrite,
                 _ => Regrant::Added,
             };
-            Session::open(context, of)
+            CollectionSession::open(context, of)
                 .await?
-                .grant(context, account, why)
+                .grant(context, account, regrant)
                 .await
         }
         PrivateCommand::Put { of, file } => {
             let content = read_at_most(&file, MAX_PRIVATE_BYTES)?;
-            Session::open(context, of)
+            CollectionSession::open(context, of)
                 .await?
                 .put(context, &content)
                 .await
         }
         PrivateCommand::Get { record, out } => write_secret(
             &out,
-            &Session::open(context, record.of)
+            &CollectionSession::open(context, record.of)
                 .await?
                 .records()
                 .await?
@@ -445,7 +447,7 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
         PrivateCommand::Disclose { record, out } => {
             write_secret(
                 &out,
-                &Session::open(context, record.of)
+                &CollectionSession::open(context, record.of)
                     .await?
                     .records()
                     .await?
@@ -459,9 +461,9 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
             Ok(())
         }
         PrivateCommand::Purge(RecordArgs { of, id: Hex(id) }) => {
-            let session = Session::open(context, of).await?;
+            let session = CollectionSession::open(context, of).await?;
             session
-                .step(|collection| Act::Purge { collection, id })
+                .run_action(|collection| Act::Purge { collection, id })
                 .await?;
 
             let deleted = session.records().await?.delete(&id).await;
@@ -480,7 +482,7 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
                 .map(listed_files)
                 .transpose()?
                 .unwrap_or_default();
-            Session::open(context, of)
+            CollectionSession::open(context, of)
                 .await?
                 .recover(context, &candidates)
                 .await

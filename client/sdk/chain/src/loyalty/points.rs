@@ -47,7 +47,7 @@ pub enum RecordError {
     Chain(#[from] ChainError),
 }
 
-fn required<T>(found: Option<T>, missing: impl FnOnce() -> String) -> Result<T, ChainError> {
+fn or_not_found<T>(found: Option<T>, missing: impl FnOnce() -> String) -> Result<T, ChainError> {
     found.ok_or_else(|| ChainError::NotFound(missing()))
 }
 
@@ -58,7 +58,7 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the account was never admitted.
     pub async fn member(&self, account: &AccountId) -> Result<Member, ChainError> {
-        required(self.table_entry(&MEMBERS, account).await?, || {
+        or_not_found(self.table_entry(&MEMBERS, account).await?, || {
             format!("{} is not a member", account.address())
         })
     }
@@ -70,7 +70,7 @@ impl ChainClient {
     /// [`ChainError::NotFound`] if no merchant's points have this symbol.
     pub async fn merchant_by_symbol(&self, symbol: &str) -> Result<AccountId, ChainError> {
         let asset = Position(self.asset_by_symbol(symbol).await?.id.0.into());
-        required(self.table_entry(&MERCHANTS, &asset).await?, || {
+        or_not_found(self.table_entry(&MERCHANTS, &asset).await?, || {
             format!("{symbol} is an asset, but not a merchant's points")
         })
     }
@@ -81,7 +81,7 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the account has not created points.
     pub async fn points(&self, merchant: &AccountId) -> Result<Program, ChainError> {
-        required(self.table_entry(&PROGRAMS, merchant).await?, || {
+        or_not_found(self.table_entry(&PROGRAMS, merchant).await?, || {
             format!("{} is not a merchant with points", merchant.address())
         })
     }
@@ -133,7 +133,8 @@ impl ChainClient {
             units,
             at_ms: now_ms(),
         };
-        self.quoted(query, "a merchant has not posted a rate").await
+        self.query_units(query, "a merchant has not posted a rate")
+            .await
     }
 
     /// Returns the POINT that depositing `units` of points in the basket would mint now,
@@ -154,7 +155,7 @@ impl ChainClient {
             redeem,
             at_ms: now_ms(),
         };
-        self.quoted(
+        self.query_units(
             query,
             "these points are not listed in the basket or have no rate",
         )
@@ -163,13 +164,13 @@ impl ChainClient {
 
     /// Runs a query that returns a number of units. If the response has no number, the error
     /// mentions `cause`.
-    async fn quoted(
+    async fn query_units(
         &self,
         query: impl TypedQuery<Response = Option<queries::DecimalText>>,
         cause: &str,
     ) -> Result<u64, ChainError> {
         let units: Option<String> = self.run_query(query).await?;
-        required(units.and_then(|units| units.parse().ok()), || {
+        or_not_found(units.and_then(|units| units.parse().ok()), || {
             format!("there is no quote: {cause}, or the quantity is too large")
         })
     }
@@ -181,7 +182,7 @@ impl ChainClient {
     /// [`ChainError::NotFound`] if the council has not created POINT.
     pub async fn backing(&self) -> Result<Backing, ChainError> {
         let backing = self.run_query(queries::Backing { at_ms: now_ms() }).await?;
-        required(backing, || {
+        or_not_found(backing, || {
             "the council has not created POINT yet (`wmall reserve open`)".into()
         })
     }
@@ -267,7 +268,7 @@ impl ChainClient {
         match customer {
             _ if self.protocol().await? < 4 => Ok(0),
             Customer::Account(account) => {
-                self.quoted(
+                self.query_units(
                     queries::PendingPoints {
                         asset,
                         account: *account,

@@ -133,7 +133,7 @@ impl ChainClient {
         // compares only its lines.
         if !is_repeat {
             let (priced, quoted) = self
-                .draft_with(merchant, purchase.lines.clone(), choices.clone())
+                .draft_purchase_with(merchant, purchase.lines.clone(), choices.clone())
                 .await?;
             charges = quoted;
             purchase.max_total = max_total.unwrap_or(priced.max_total);
@@ -144,7 +144,7 @@ impl ChainClient {
                 let units = match units {
                     Some(units) => units,
                     None if unpaid == 0 => continue,
-                    None => self.points_for(unpaid, &merchant, &buyer).await?,
+                    None => self.points_needed_for(unpaid, &merchant, &buyer).await?,
                 };
                 let limit = self.quote(Some(merchant), None, units).await?;
                 unpaid = unpaid.saturating_sub(limit);
@@ -168,7 +168,7 @@ impl ChainClient {
 
     /// Returns how many of a merchant's points convert to `total` units of POINT, capped at the
     /// buyer's balance.
-    async fn points_for(
+    async fn points_needed_for(
         &self,
         total: u64,
         merchant: &AccountId,

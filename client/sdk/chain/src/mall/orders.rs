@@ -136,7 +136,7 @@ impl ChainClient {
         lines: Vec<Units>,
     ) -> Result<Purchase, ChainError> {
         Ok(self
-            .draft_with(merchant, lines, Choices::default())
+            .draft_purchase_with(merchant, lines, Choices::default())
             .await?
             .0)
     }
@@ -144,7 +144,7 @@ impl ChainClient {
     /// Drafts a purchase with the buyer's choices, and returns it with its charges. The charges are
     /// `None` before protocol 4, or if the ledger would reject the choices; planning the purchase
     /// then reports the reason for the rejection.
-    pub(super) async fn draft_with(
+    pub(super) async fn draft_purchase_with(
         &self,
         merchant: AccountId,
         lines: Vec<Units>,

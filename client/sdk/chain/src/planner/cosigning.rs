@@ -16,7 +16,7 @@ use super::plan::Planner;
 use crate::ChainClient;
 use crate::execute::SendError;
 use crate::privacy::hidden::AuditedNote;
-use crate::send::{Acknowledged, Unsent};
+use crate::send::{Acknowledged, SendFailure};
 
 /// The role in which a key signs a draft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,8 +41,8 @@ pub struct CheckedDraft {
     signer: PublicKey,
 }
 
-fn require(holds: bool, otherwise: InvalidDraft) -> Result<(), InvalidDraft> {
-    if holds { Ok(()) } else { Err(otherwise) }
+fn require(condition: bool, otherwise: InvalidDraft) -> Result<(), InvalidDraft> {
+    if condition { Ok(()) } else { Err(otherwise) }
 }
 
 impl Planner<'_> {
@@ -85,7 +85,9 @@ impl Planner<'_> {
 
         match role {
             SigningAs::Party => require(self.is_party(&draft).await?, InvalidDraft::NotParty)?,
-            SigningAs::Council | SigningAs::LaterCouncil => self.check_member(&draft, role).await?,
+            SigningAs::Council | SigningAs::LaterCouncil => {
+                self.check_council_member(&draft, role).await?
+            }
             SigningAs::Auditor => drop(self.audit(&draft).await?),
         }
 
@@ -142,7 +144,11 @@ impl Planner<'_> {
 
     /// Checks that the planner's key and all earlier signers are on the council, and that the draft
     /// declares enough signatures.
-    async fn check_member(&self, draft: &Transaction, role: SigningAs) -> Result<(), InvalidDraft> {
+    async fn check_council_member(
+        &self,
+        draft: &Transaction,
+        role: SigningAs,
+    ) -> Result<(), InvalidDraft> {
         let Ok((members, needed)) = self.chain.council().await else {
             let is_founder = self
                 .chain
@@ -227,8 +233,8 @@ impl ChainClient {
             .send_before(draft, until, Instant::now() + self.network.timeout)
             .await;
         sent.map_err(|unsent| match unsent {
-            Unsent::NonceUsed(error) if !error.is_in_doubt() => PlanError::NonceUsed(error),
-            Unsent::NonceUsed(error) | Unsent::Other(error) => {
+            SendFailure::NonceUsed(error) if !error.is_in_doubt() => PlanError::NonceUsed(error),
+            SendFailure::NonceUsed(error) | SendFailure::Other(error) => {
                 SendError::of(error, &draft.unsigned).into()
             }
         })

@@ -140,11 +140,11 @@ impl ChainClient {
                     .network
                     .dial_witness(validator, QUICK_CALL_TIMEOUT)
                     .await?;
-                let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
+                let timed_out = |_| ChainError::Unreachable(format!("{validator}: timed out"));
                 let simulated =
                     tokio::time::timeout(QUICK_CALL_TIMEOUT, simulate_at(&client, &bytes))
                         .await
-                        .map_err(late)??;
+                        .map_err(timed_out)??;
                 Ok::<_, ChainError>((status, simulated))
             };
 

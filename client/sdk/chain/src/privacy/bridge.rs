@@ -44,7 +44,7 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the chains are not connected.
     pub async fn peer(&self, peer: &[u8; 32]) -> Result<Peer, ChainError> {
-        let none = || {
+        let not_found = || {
             let [own, peer] = [self.network.genesis.id().0.0, *peer].map(|id| Hex(id).to_string());
             ChainError::NotFound(format!(
                 "the council of chain {own:.16} has not connected chain {peer:.16}; see `wmall bridge connect`"
@@ -52,7 +52,7 @@ impl ChainClient {
         };
         self.latest_entry(&PEERS, &self.link(peer).await?.peer)
             .await?
-            .ok_or_else(none)
+            .ok_or_else(not_found)
     }
 
     /// Returns the first 65,536 transfers that this chain has sent and not settled, as one validator reports them.
@@ -105,7 +105,9 @@ impl ChainClient {
         let ((certified, _), _) = peer.newest_entry(&PEERS.key(&[0; 32])).await?;
         // An idle peer has no block in its new epoch yet, so also submit the checkpoint that ended
         // the old epoch.
-        if self.follow_to(peer, key, &certified).await? && certified.is_last_of_its_epoch() {
+        if self.follow_peer_to_epoch(peer, key, &certified).await?
+            && certified.is_last_of_its_epoch()
+        {
             let follow = Act::Follow {
                 peer: peer.network.genesis.id().0.0,
                 checkpoint: encode(&certified),
@@ -117,7 +119,7 @@ impl ChainClient {
 
     /// Advances this chain's record of `peer`'s validators to the epoch of `certified`. Returns
     /// false if the record is already beyond that epoch.
-    async fn follow_to(
+    async fn follow_peer_to_epoch(
         &self,
         peer: &Self,
         key: &KeyFile,
@@ -125,15 +127,15 @@ impl ChainClient {
     ) -> Result<bool, ChainError> {
         let id = peer.network.genesis.id().0.0;
         let epoch = certified.checkpoint.epoch.0;
-        let known = self.peer(&id).await?.epoch;
-        let (_, ends) = peer
+        let known_epoch = self.peer(&id).await?.epoch;
+        let (_, epoch_ends) = peer
             .network
             .light_at(&*peer.nearest().await?, epoch)
             .await?;
 
-        for end in ends
+        for end in epoch_ends
             .iter()
-            .filter(|end| (known..epoch).contains(&end.checkpoint.epoch.0))
+            .filter(|end| (known_epoch..epoch).contains(&end.checkpoint.epoch.0))
         {
             // The result code is ignored, because the action fails if another relay was faster. Any
             // other failure shows in the next step.
@@ -148,11 +150,11 @@ impl ChainClient {
             .await?;
         }
 
-        Ok(known <= epoch)
+        Ok(known_epoch <= epoch)
     }
 
     /// Makes this chain certify a new block, with a transaction that has no effect.
-    async fn advance(&self, key: &KeyFile) -> Result<(), ChainError> {
+    async fn force_new_block(&self, key: &KeyFile) -> Result<(), ChainError> {
         self.act(
             key,
             Act::Follow {
@@ -166,19 +168,22 @@ impl ChainClient {
     }
 
     /// Proves an entry of this chain against a checkpoint that the chain `verifier` accepts.
-    async fn entry_for(
+    async fn prove_entry_to(
         &self,
         verifier: &Self,
         key: &KeyFile,
         entry: &Key,
     ) -> Result<ProvenEntry, ChainError> {
         let proven = self.newest_entry(entry).await?;
-        if verifier.follow_to(self, key, &proven.0.0).await? {
+        if verifier
+            .follow_peer_to_epoch(self, key, &proven.0.0)
+            .await?
+        {
             return Ok(proven);
         }
 
         // The verifier already expects the next epoch, in which this idle chain has no block yet.
-        self.advance(key).await?;
+        self.force_new_block(key).await?;
         self.newest_entry(entry).await
     }
 
@@ -197,28 +202,28 @@ impl ChainClient {
         let own = self.network.genesis.id().0.0;
         let id = transfer.id;
         let at = Position(id.into());
-        let sent = OUTBOX.key(&at);
+        let outbox_key = OUTBOX.key(&at);
         let link = peer.link(&own).await?;
-        let proven = if link.bound.is_some() {
+        let key_to_prove = if link.bound.is_some() {
             BOUND_OUTBOX.key(&at)
         } else {
-            sent
+            outbox_key
         };
-        let claim = CLAIMED.key(&(link.peer, id));
+        let claim_key = CLAIMED.key(&(link.peer, id));
         let is_settleable = |((certified, _), claimed): &ProvenEntry| {
             claimed.is_some() || certified.checkpoint.time.0 > transfer.deadline_ms
         };
 
-        let mut obstacle = "no certified block has it yet".into();
+        let mut claim_failure = "no certified block has it yet".into();
         if !peer
-            .newest_entry(&claim)
+            .newest_entry(&claim_key)
             .await
             .is_ok_and(|entry| is_settleable(&entry))
         {
             if now_ms() > transfer.deadline_ms {
                 // Only a block after the deadline proves that the transfer has expired.
-                peer.advance(key).await?;
-            } else if let (proof, Some(_)) = self.entry_for(peer, key, &proven).await? {
+                peer.force_new_block(key).await?;
+            } else if let (proof, Some(_)) = self.prove_entry_to(peer, key, &key_to_prove).await? {
                 let claimed = peer
                     .act(
                         key,
@@ -230,14 +235,14 @@ impl ChainClient {
                         .body(),
                     )
                     .await?;
-                obstacle = explain(claimed.receipt.code);
+                claim_failure = explain(claimed.receipt.code);
             }
         }
 
         let failed =
             |step: &str, why| ChainError::Refused(format!("cannot {step} transfer {id}: {why}"));
-        let outcome = Some(peer.entry_for(self, key, &claim).await?).filter(is_settleable);
-        let (proof, claimed) = outcome.ok_or_else(|| failed("claim", obstacle))?;
+        let outcome = Some(peer.prove_entry_to(self, key, &claim_key).await?).filter(is_settleable);
+        let (proof, claimed) = outcome.ok_or_else(|| failed("claim", claim_failure))?;
 
         let mut proof = encode(&proof);
         if self.link(&transfer.peer).await?.own != own {
@@ -245,7 +250,7 @@ impl ChainClient {
             for earlier in self.lineage().await?.into_iter().rev() {
                 all.push(encode(
                     &peer
-                        .entry_for(self, key, &CLAIMED.key(&(earlier, id)))
+                        .prove_entry_to(self, key, &CLAIMED.key(&(earlier, id)))
                         .await?
                         .0,
                 ));
@@ -258,7 +263,7 @@ impl ChainClient {
             .await?
             .receipt
             .code;
-        if code != 0 && self.newest_entry(&sent).await?.1.is_some() {
+        if code != 0 && self.newest_entry(&outbox_key).await?.1.is_some() {
             return Err(failed("settle", explain(code)));
         }
 

@@ -68,8 +68,9 @@ impl CredentialFile {
     }
 
     fn is_valid(&self) -> bool {
-        let is_valid = |one: &WeeklyCertificate| {
-            one.values.len() < credential::MAX_MESSAGES && self.credential(one).is_valid()
+        let is_valid = |certificate: &WeeklyCertificate| {
+            certificate.values.len() < credential::MAX_MESSAGES
+                && self.credential(certificate).is_valid()
         };
         (1..=2).contains(&self.certificates.len()) && self.certificates.iter().all(is_valid)
     }
@@ -92,13 +93,15 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the account is not an issuer.
     pub async fn issuer(&self, account: &AccountId) -> Result<Issuer, ChainError> {
-        let none = || {
+        let not_found = || {
             ChainError::NotFound(format!(
                 "{} issues no credentials; see `wmall credential issuer`",
                 account.address()
             ))
         };
-        self.table_entry(&ISSUERS, account).await?.ok_or_else(none)
+        self.table_entry(&ISSUERS, account)
+            .await?
+            .ok_or_else(not_found)
     }
 
     /// Returns a purpose with its votes, verified by a proof.
@@ -107,14 +110,16 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the purpose does not exist.
     pub async fn purpose(&self, id: &PurposeId) -> Result<Purpose, ChainError> {
-        let none = || {
+        let not_found = || {
             ChainError::NotFound(format!(
                 "{} has no purpose named {:?}",
                 id.owner.address(),
                 id.name
             ))
         };
-        self.latest_entry(&PURPOSES, id).await?.ok_or_else(none)
+        self.latest_entry(&PURPOSES, id)
+            .await?
+            .ok_or_else(not_found)
     }
 
     async fn holder(&self, issuer: &AccountId, holder: &AccountId) -> Result<Holder, ChainError> {

@@ -67,23 +67,23 @@ pub enum Payment {
     Unshield,
 }
 
-fn info(commitment: &[u8; 32]) -> Vec<u8> {
+fn encryption_info(commitment: &[u8; 32]) -> Vec<u8> {
     [&b"wmall 2026 note v1"[..], commitment].concat()
 }
 
-fn seal(reader: ReaderId, opening: &Opening) -> Result<Vec<u8>, ChainError> {
+fn seal_opening(reader: ReaderId, opening: &Opening) -> Result<Vec<u8>, ChainError> {
     let message = [&opening.units.to_le_bytes()[..], &opening.seed].concat();
     reader
-        .seal_message(&info(&opening.commitment()), &message)
+        .seal_message(&encryption_info(&opening.commitment()), &message)
         .ok_or_else(|| ChainError::Refused(format!("cannot encrypt to {reader}")))
 }
 
 /// Decrypts a note's opening. Returns `None` unless `sealed` is encrypted to `key` and matches the
 /// commitment.
-fn open(key: &KeyFile, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> {
-    let message = key
-        .lineage()
-        .find_map(|key| ReaderKey::of_account(&key).open_message(&info(commitment), sealed))?;
+fn unseal_opening(key: &KeyFile, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> {
+    let message = key.lineage().find_map(|key| {
+        ReaderKey::of_account(&key).open_message(&encryption_info(commitment), sealed)
+    })?;
     let (units, seed) = message.split_first_chunk()?;
     Some(Opening {
         units: u64::from_le_bytes(*units),
@@ -93,7 +93,10 @@ fn open(key: &KeyFile, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> 
 }
 
 /// Chooses the largest notes that cover `units`, and as many empty ones as fit. Returns them with the change.
-fn choose(mut notes: Vec<OwnNote>, units: u64) -> Result<(Vec<OwnNote>, u64), ChainError> {
+fn select_input_notes(
+    mut notes: Vec<OwnNote>,
+    units: u64,
+) -> Result<(Vec<OwnNote>, u64), ChainError> {
     notes.sort_by_key(|note| Reverse(note.units));
     let count = notes.iter().filter(|note| note.units > 0).count();
     let mut sum = 0u64;
@@ -126,7 +129,7 @@ impl AuditedNote {
         let audit = |output: &Output| {
             Some(Self {
                 owner: output.owner,
-                units: open(auditor, &output.commitment, &output.for_auditor)?.units,
+                units: unseal_opening(auditor, &output.commitment, &output.for_auditor)?.units,
             })
         };
         action.outputs.iter().map(audit).collect()
@@ -163,7 +166,7 @@ impl ChainClient {
             first.content == wmall_chain_runtime::shielded::reference_content(asset, payee, public);
 
         if is_same && payee.is_some() {
-            self.paid_hidden(key, first, units).await
+            self.hidden_amount_matches(key, first, units).await
         } else {
             Some(is_same)
         }
@@ -171,7 +174,12 @@ impl ChainClient {
 
     /// Returns whether a hidden transfer of the key's account paid `units`, as one validator reports it. Returns `None`
     /// if the transaction is no longer served, or was made by release 0.2.0.
-    async fn paid_hidden(&self, key: &KeyFile, first: &Referenced, units: u64) -> Option<bool> {
+    async fn hidden_amount_matches(
+        &self,
+        key: &KeyFile,
+        first: &Referenced,
+        units: u64,
+    ) -> Option<bool> {
         let client = self.any_indexed(first.height).await.ok()?;
         let view = wmall_chain_api::ChainApiClient::transaction(&client, first.transaction.into())
             .await
@@ -181,7 +189,7 @@ impl ChainClient {
             .take();
         let change = serde_json::from_value::<Vec<Output>>(outputs).ok()?.pop()?;
 
-        let seed = open(key, &change.commitment, &change.for_owner)?.seed;
+        let seed = unseal_opening(key, &change.commitment, &change.for_owner)?.seed;
         let expected = seed_for_change(*seed.first_chunk()?, units);
         // The first 24 bytes are the random part and the format mark. If they differ, the seed
         // holds no amount.
@@ -232,7 +240,7 @@ impl ChainClient {
 
             let opened = page.into_iter().filter_map(|note| {
                 Some((
-                    open(key, &note.output.commitment, &note.output.for_owner)?,
+                    unseal_opening(key, &note.output.commitment, &note.output.for_owner)?,
                     note,
                 ))
             });
@@ -282,7 +290,7 @@ impl ChainClient {
         let sender = key.account();
         let (inputs, change) = match payment {
             Payment::Shield => (Vec::new(), units),
-            _ => choose(
+            _ => select_input_notes(
                 self.notes(key)
                     .await?
                     .into_iter()
@@ -317,7 +325,7 @@ impl ChainClient {
                 },
             };
             let registered = self.reader_of(&owner).await?;
-            let for_owner = seal(
+            let for_owner = seal_opening(
                 if owner == sender {
                     ReaderKey::of_account(key).id()
                 } else {
@@ -326,7 +334,7 @@ impl ChainClient {
                 &opening,
             )?;
             let for_auditor = audit_key
-                .map(|reader| seal(reader, &opening))
+                .map(|reader| seal_opening(reader, &opening))
                 .transpose()?
                 .unwrap_or_default();
             outputs.push(Output {
@@ -373,33 +381,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_opens_only_for_its_reader_and_its_commitment() {
+    fn note_opens_only_for_its_reader_and_commitment() {
         let reader = KeyFile::generate().unwrap();
         let opening = Opening {
             units: 7,
             seed: [1; 32],
         };
-        let sealed = seal(ReaderKey::of_account(&reader).id(), &opening).unwrap();
+        let sealed = seal_opening(ReaderKey::of_account(&reader).id(), &opening).unwrap();
         let commitment = opening.commitment();
 
         assert_eq!(
-            (sealed.len(), open(&reader, &commitment, &sealed)),
+            (sealed.len(), unseal_opening(&reader, &commitment, &sealed)),
             (wmall_chain_runtime::shielded::SEALED_BYTES, Some(opening))
         );
         assert_eq!(
-            open(&KeyFile::generate().unwrap(), &commitment, &sealed),
+            unseal_opening(&KeyFile::generate().unwrap(), &commitment, &sealed),
             None
         );
 
-        let boast = ReaderKey::of_account(&reader).id().seal_message(
-            &info(&commitment),
+        let inflated = ReaderKey::of_account(&reader).id().seal_message(
+            &encryption_info(&commitment),
             &[&700u64.to_le_bytes()[..], &[1; 32]].concat(),
         );
-        assert_eq!(open(&reader, &commitment, &boast.unwrap()), None);
+        assert_eq!(
+            unseal_opening(&reader, &commitment, &inflated.unwrap()),
+            None
+        );
     }
 
     #[test]
-    fn the_largest_notes_are_spent_and_empty_ones_are_swept() {
+    fn selection_takes_largest_and_empty_notes() {
         let note = |units| OwnNote {
             id: 0,
             asset: AssetId(0),
@@ -408,8 +419,9 @@ mod tests {
             seed: [0; 32],
         };
         let chosen = |all: &[u64], units| {
-            let (notes, change) = choose(all.iter().copied().map(note).collect(), units)
-                .map_err(|why| why.to_string())?;
+            let (notes, change) =
+                select_input_notes(all.iter().copied().map(note).collect(), units)
+                    .map_err(|why| why.to_string())?;
             Ok::<_, String>((Vec::from_iter(notes.iter().map(|note| note.units)), change))
         };
 

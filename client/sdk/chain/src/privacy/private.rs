@@ -6,7 +6,7 @@
 //! metadata still finds the files.
 //!
 //! Release 0.2.0 does not support wrapped keys. Unless a collection has the marker object
-//! (`IMMUTABLE`), its files are therefore also encrypted directly to the members, and must be
+//! (`IMMUTABLE_MARKER`), its files are therefore also encrypted directly to the members, and must be
 //! rewritten when a member is removed.
 
 mod recover;
@@ -36,10 +36,10 @@ const MAX_OVERHEAD: u64 = 1 << 20;
 const MAGIC: &[u8] = b"wmall disclosure 1\n";
 
 /// Name of the attribute with the wrapped key. It is not valid in HTTP, so no gateway sends it.
-const WRAPPED_KEY: &str = "wmall record key";
+const WRAPPED_KEY_ATTRIBUTE: &str = "wmall record key";
 /// Name of the marker object, whose presence means that new files are encrypted directly to the
 /// owner only.
-const IMMUTABLE: &str = "immutable";
+const IMMUTABLE_MARKER: &str = "immutable";
 
 /// Why the records' keys are passed to the members again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,14 +60,14 @@ struct Audience {
     readers: Vec<ReaderId>,
     /// How many of the first `readers` a file is encrypted to directly. The rest use the wrapped
     /// key.
-    direct: usize,
+    direct_readers: usize,
     /// Whether the store can hold wrapped keys.
-    wraps: bool,
+    supports_wrapped_keys: bool,
 }
 
 impl Audience {
     fn encrypt(&self, plain: &[u8]) -> Result<RecordFile, ClientError> {
-        let (stored, key) = FileKey::encrypt(&self.readers[..self.direct], plain)?;
+        let (stored, key) = FileKey::encrypt(&self.readers[..self.direct_readers], plain)?;
         Ok(RecordFile { stored, key })
     }
 }
@@ -79,15 +79,15 @@ struct RecordFile {
 }
 
 /// A file that has been decrypted.
-struct Opened {
+struct DecryptedRecord {
     id: FileId,
     file: RecordFile,
     /// The salt, followed by the content.
     plain: Vec<u8>,
 }
 
-fn altered() -> PrivateError {
-    error(
+fn commitment_mismatch() -> PrivateError {
+    store_error(
         ErrorCode::Corrupt,
         "the stored file does not match its commitment",
         "a writer of the bucket has replaced it",
@@ -105,7 +105,7 @@ pub enum PrivateError {
     Store(#[from] ClientError),
 }
 
-fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> PrivateError {
+fn store_error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> PrivateError {
     ClientError::from(RpcError::new(code, reason.into()).hint(hint)).into()
 }
 
@@ -176,14 +176,14 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the collection does not exist.
     pub async fn collection(&self, name: &str) -> Result<Collection, ChainError> {
-        let none = || {
+        let not_found = || {
             ChainError::NotFound(format!(
                 "there is no collection {name:?}; `wmall private create` makes one"
             ))
         };
         self.latest_entry(&COLLECTIONS, &name.into())
             .await?
-            .ok_or_else(none)
+            .ok_or_else(not_found)
     }
 
     /// Returns the next page of a collection's records after an id, as one validator reports it. An empty page is the end.
@@ -220,7 +220,7 @@ impl<'a> PrivateRecords<'a> {
     ) -> Result<Self, PrivateError> {
         let collection = chain.collection(name).await?;
         let invalid = |_| {
-            error(
+            store_error(
                 ErrorCode::BadRequest,
                 "the collection's bucket has an invalid name",
                 "create another collection",
@@ -238,13 +238,13 @@ impl<'a> PrivateRecords<'a> {
         })
     }
 
-    fn named(&self, name: &str) -> Result<ObjectName, PrivateError> {
+    fn object_name(&self, name: &str) -> Result<ObjectName, PrivateError> {
         let name = ObjectName::new(format!("private/{}/{name}", self.name));
         Ok(name.map_err(|why| ClientError::from(RpcError::internal(why)))?)
     }
 
-    fn object(&self, id: &[u8; 32]) -> Result<ObjectName, PrivateError> {
-        self.named(&format!("{}.age", Hex(*id)))
+    fn record_object_name(&self, id: &[u8; 32]) -> Result<ObjectName, PrivateError> {
+        self.object_name(&format!("{}.age", Hex(*id)))
     }
 
     /// Makes the collection's new files immutable, from feature level 7 on. Members other than the owner then need
@@ -255,7 +255,7 @@ impl<'a> PrivateRecords<'a> {
     /// As [`Client::put`].
     pub async fn make_immutable(&self) -> Result<(), PrivateError> {
         let options = PutOptions {
-            object: Some((self.bucket.clone(), self.named(IMMUTABLE)?)),
+            object: Some((self.bucket.clone(), self.object_name(IMMUTABLE_MARKER)?)),
             ..PutOptions::default()
         };
         Ok(self.store.put(&mut &[][..], &options).await.map(drop)?)
@@ -275,7 +275,10 @@ impl<'a> PrivateRecords<'a> {
         let wraps = self.store.supports_attributes().await?;
         let is_immutable = match self
             .store
-            .manifest(&Source::Object(self.bucket.clone(), self.named(IMMUTABLE)?))
+            .manifest(&Source::Object(
+                self.bucket.clone(),
+                self.object_name(IMMUTABLE_MARKER)?,
+            ))
             .await
         {
             Err(missing) if missing.code() == ErrorCode::NotFound => false,
@@ -283,9 +286,9 @@ impl<'a> PrivateRecords<'a> {
         };
 
         Ok(Audience {
-            direct: if is_immutable { 1 } else { readers.len() },
+            direct_readers: if is_immutable { 1 } else { readers.len() },
             readers,
-            wraps,
+            supports_wrapped_keys: wraps,
         })
     }
 
@@ -297,11 +300,11 @@ impl<'a> PrivateRecords<'a> {
         condition: Condition,
     ) -> Result<(), PrivateError> {
         let options = PutOptions {
-            object: Some((self.bucket.clone(), self.object(id)?)),
+            object: Some((self.bucket.clone(), self.record_object_name(id)?)),
             condition,
             ..PutOptions::default()
         };
-        if !audience.wraps {
+        if !audience.supports_wrapped_keys {
             return Ok(self
                 .store
                 .put(&mut &file.stored[..], &options)
@@ -315,7 +318,7 @@ impl<'a> PrivateRecords<'a> {
             .map_err(ClientError::from)?;
         let attributes = Attributes {
             etag: String::new(),
-            headers: vec![(WRAPPED_KEY.into(), wrapped)],
+            headers: vec![(WRAPPED_KEY_ATTRIBUTE.into(), wrapped)],
         };
 
         let mut writer = self.store.writer(options).await?;
@@ -331,7 +334,7 @@ impl<'a> PrivateRecords<'a> {
     /// `OutOfBounds` above [`MAX_PRIVATE_BYTES`], or as [`Client::put`].
     pub async fn store(&self, content: &[u8]) -> Result<[u8; 32], PrivateError> {
         if content.len() as u64 > MAX_PRIVATE_BYTES {
-            return Err(error(
+            return Err(store_error(
                 ErrorCode::OutOfBounds,
                 "a private record has at most 64 MiB",
                 "use a sealed bucket",
@@ -363,20 +366,22 @@ impl<'a> PrivateRecords<'a> {
             .chain
             .latest_entry(&RECORDS, &record_position(self.collection.number, id))
             .await?;
-        let none = || {
+        let not_found = || {
             ChainError::NotFound(format!(
                 "collection {:?} has no record {}",
                 self.name,
                 Hex(*id)
             ))
         };
-        Ok(record.filter(|record| record.id == *id).ok_or_else(none)?)
+        Ok(record
+            .filter(|record| record.id == *id)
+            .ok_or_else(not_found)?)
     }
 
-    async fn read_file(&self, id: &[u8; 32]) -> Result<Opened, PrivateError> {
+    async fn read_file(&self, id: &[u8; 32]) -> Result<DecryptedRecord, PrivateError> {
         let record = self.record(id).await?;
         if record.purged_ms.is_some() {
-            return Err(error(
+            return Err(store_error(
                 ErrorCode::NotFound,
                 "the record has been purged",
                 "only its commitment remains",
@@ -385,15 +390,18 @@ impl<'a> PrivateRecords<'a> {
 
         let (download, attributes) = self
             .store
-            .get_with_attributes(&self.bucket, &self.object(id)?)
+            .get_with_attributes(&self.bucket, &self.record_object_name(id)?)
             .await?;
         let opened = self
-            .decrypt(download, attributes.header(WRAPPED_KEY))
+            .decrypt(download, attributes.header(WRAPPED_KEY_ATTRIBUTE))
             .await?;
-        if self.origin(id, &record.author, &opened.plain).is_some() {
+        if self
+            .origin_chain(id, &record.author, &opened.plain)
+            .is_some()
+        {
             Ok(opened)
         } else {
-            Err(altered())
+            Err(commitment_mismatch())
         }
     }
 
@@ -414,7 +422,7 @@ impl<'a> PrivateRecords<'a> {
     }
 
     /// Returns the id of the chain on which a record was made.
-    fn origin(&self, id: &[u8; 32], author: &AccountId, plain: &[u8]) -> Option<[u8; 32]> {
+    fn origin_chain(&self, id: &[u8; 32], author: &AccountId, plain: &[u8]) -> Option<[u8; 32]> {
         self.commitments(author, plain)
             .find(|(_, found)| found == id)
             .map(|(chain, _)| chain)
@@ -424,9 +432,9 @@ impl<'a> PrivateRecords<'a> {
         &self,
         download: Download,
         wrapped: Option<&[u8]>,
-    ) -> Result<Opened, PrivateError> {
+    ) -> Result<DecryptedRecord, PrivateError> {
         if download.length() > MAX_PRIVATE_BYTES + MAX_OVERHEAD {
-            return Err(altered());
+            return Err(commitment_mismatch());
         }
 
         let id = download.manifest().id();
@@ -441,16 +449,16 @@ impl<'a> PrivateRecords<'a> {
             .lineage()
             .find_map(|key| open(ReaderKey::of_account(&key)))
             .ok_or_else(|| {
-                error(
+                store_error(
                     ErrorCode::Denied,
                     "the record is not encrypted to this account",
                     "the collection's owner must run `wmall private grant` for it",
                 )
             })?;
 
-        Ok(Opened {
+        Ok(DecryptedRecord {
             id,
-            plain: key.decrypt(&stored).ok_or_else(altered)?,
+            plain: key.decrypt(&stored).ok_or_else(commitment_mismatch)?,
             file: RecordFile { stored, key },
         })
     }
@@ -483,7 +491,7 @@ impl<'a> PrivateRecords<'a> {
             salt: std::array::from_fn(|at| plain[at]),
             proof,
         });
-        let origin = self.origin(id, &self.record(id).await?.author, &plain);
+        let origin = self.origin_chain(id, &self.record(id).await?.author, &plain);
         head.extend(
             origin
                 .filter(|origin| *origin != self.chain.genesis().id().0.0)
@@ -515,23 +523,24 @@ impl<'a> PrivateRecords<'a> {
     }
 
     /// Stores a record again so that `audience` can read it, re-encrypting the file if necessary.
-    async fn pass_on(
+    async fn regrant_record(
         &self,
         id: &[u8; 32],
-        opened: Opened,
+        opened: DecryptedRecord,
         audience: &Audience,
         why: Regrant,
         condition: Condition,
     ) -> Result<(), PrivateError> {
-        let is_kept = audience.wraps
+        let can_reuse_file = audience.supports_wrapped_keys
             && match why {
                 Regrant::Added => true,
                 Regrant::Removed => {
-                    audience.direct == 1 && FileKey::direct_readers(&opened.file.stored) == 1
+                    audience.direct_readers == 1
+                        && FileKey::direct_readers(&opened.file.stored) == 1
                 }
                 Regrant::Rewrite => false,
             };
-        let file = if is_kept {
+        let file = if can_reuse_file {
             opened.file
         } else {
             audience.encrypt(&opened.plain)?
@@ -539,7 +548,7 @@ impl<'a> PrivateRecords<'a> {
 
         self.write(id, audience, &file, condition).await?;
         if why == Regrant::Removed {
-            self.purge_versions(&self.object(id)?).await
+            self.purge_versions(&self.record_object_name(id)?).await
         } else {
             Ok(())
         }
@@ -557,7 +566,7 @@ impl<'a> PrivateRecords<'a> {
         mut failed: impl FnMut([u8; 32], PrivateError),
     ) -> Result<u64, PrivateError> {
         if why == Regrant::Rewrite {
-            self.remove(&self.named(IMMUTABLE)?).await?;
+            self.remove(&self.object_name(IMMUTABLE_MARKER)?).await?;
         }
 
         let audience = self.audience().await?;
@@ -574,12 +583,13 @@ impl<'a> PrivateRecords<'a> {
             {
                 // The write is conditional, so that it cannot recreate a record that is purged
                 // concurrently.
-                let again = async {
+                let update = async {
                     let opened = self.read_file(id).await?;
                     let condition = Condition::Match(opened.id);
-                    self.pass_on(id, opened, &audience, why, condition).await
+                    self.regrant_record(id, opened, &audience, why, condition)
+                        .await
                 };
-                match again.await {
+                match update.await {
                     Ok(()) => count += 1,
                     Err(PrivateError::Store(error)) if !error.code().is_transient() => {
                         failed(*id, error.into())
@@ -596,7 +606,7 @@ impl<'a> PrivateRecords<'a> {
     ///
     /// `Denied` if the bucket has an undelete period and the client lacks the `admin` scope, `Locked` under retention.
     pub async fn delete(&self, id: &[u8; 32]) -> Result<(), PrivateError> {
-        let name = self.object(id)?;
+        let name = self.record_object_name(id)?;
         self.remove(&name).await?;
         self.purge_versions(&name).await
     }

@@ -9,9 +9,9 @@ use wmall_proto::versions::{FoundVersion, VersionId, VersionInfo, VersionRef};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 use wmall_transport::Refused;
 
-use crate::combiner::{Caller, Combiner, Joined};
-use crate::queues::{Attempt, Name, Resolved};
-use crate::store::{ClientInner, EndsWait, unexpected};
+use crate::combiner::{Caller, Combiner, JoinOutcome};
+use crate::queues::{BucketAndName, ResolveResult, WriteAttempt};
+use crate::store::{ClientInner, WaitGuard, unexpected};
 
 /// Timeout for a batch, unless half of the client's timeout is shorter. The rest of the time is left for single
 /// calls.
@@ -33,24 +33,24 @@ impl ClientInner {
         };
 
         match self
-            .combine(&self.queues.writes, (write, 0), send_writes)
+            .combine(&self.queues.writes, write, 0, send_writes)
             .await
         {
-            Joined::Done(Attempt::Final(result)) => {
+            JoinOutcome::Done(WriteAttempt::Final(result)) => {
                 result.map(Response::from).map_err(|error| Refused {
                     error,
                     may_have_effect: false,
                 })
             }
             // The request id stays the same, so the write takes effect at most once.
-            Joined::Done(Attempt::Uncertain) => {
+            JoinOutcome::Done(WriteAttempt::Uncertain) => {
                 let retried = self.members.try_until(&self.wrap(request), deadline).await;
                 retried.map_err(|refused| Refused {
                     may_have_effect: true,
                     ..refused
                 })
             }
-            _single @ Joined::Single { .. } => {
+            _single @ JoinOutcome::Single { .. } => {
                 self.members.try_until(&self.wrap(request), deadline).await
             }
         }
@@ -65,16 +65,17 @@ impl ClientInner {
     ) -> Result<ResolvedObject, RpcError> {
         // Start the wait now, so that a single call after a failed batch shares its timeout.
         self.deadline();
-        let _ends_wait = EndsWait(self);
+        let _ends_wait = WaitGuard(self);
 
         let joined = self
             .combine(
                 &self.queues.names,
-                ((bucket.clone(), name.clone()), 0),
+                (bucket.clone(), name.clone()),
+                0,
                 send_names,
             )
             .await;
-        if let Joined::Done(result) = joined {
+        if let JoinOutcome::Done(result) = joined {
             return result;
         }
 
@@ -115,15 +116,15 @@ impl ClientInner {
 
         // Start the wait now, so that a single call after a failed batch shares its timeout.
         self.deadline();
-        let _ends_wait = EndsWait(self);
+        let _ends_wait = WaitGuard(self);
         let joined = match with_parts {
-            true => Joined::Single { _in_flight: None },
+            true => JoinOutcome::Single { _in_flight: None },
             false => {
-                self.combine(&self.queues.versions, (wanted.clone(), 0), send_versions)
+                self.combine(&self.queues.versions, wanted.clone(), 0, send_versions)
                     .await
             }
         };
-        if let Joined::Done(result) = joined {
+        if let JoinOutcome::Done(result) = joined {
             return result;
         }
 
@@ -154,15 +155,15 @@ fn is_final<T>(result: &Result<T, RpcError>) -> bool {
     !result.as_ref().is_err_and(|error| error.code.is_own_view())
 }
 
-async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, Caller<Attempt>)>) {
+async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, Caller<WriteAttempt>)>) {
     let (writes, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
     match store.send_batch(MetadataRequest::WriteBatch(writes)).await {
         Ok(Response::Written(results)) if results.len() == callers.len() => {
             for (caller, result) in callers.into_iter().zip(results) {
                 caller.reply(if is_final(&result) {
-                    Attempt::Final(result)
+                    WriteAttempt::Final(result)
                 } else {
-                    Attempt::Uncertain
+                    WriteAttempt::Uncertain
                 });
             }
         }
@@ -170,11 +171,11 @@ async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, Caller<Attempt>
         Err(error) if matches!(error.code, ErrorCode::NotLeader | ErrorCode::Unsupported) => {}
         _ => callers
             .into_iter()
-            .for_each(|caller| caller.reply(Attempt::Uncertain)),
+            .for_each(|caller| caller.reply(WriteAttempt::Uncertain)),
     }
 }
 
-async fn send_names(store: Arc<ClientInner>, calls: Vec<(Name, Caller<Resolved>)>) {
+async fn send_names(store: Arc<ClientInner>, calls: Vec<(BucketAndName, Caller<ResolveResult>)>) {
     let (names, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
     let started = Instant::now();
     let Ok(Response::Resolved(results)) = store.send_batch(MetadataRequest::Resolve(names)).await
@@ -235,7 +236,7 @@ fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
     let small = objects.filter(|found| (1..=MAX_PIECE_BYTES as u64).contains(&found.record.size));
     store
         .queues
-        .expect_after_names(queue, lookups.len(), small.count(), started.elapsed());
+        .expect_after_lookups(queue, lookups.len(), small.count(), started.elapsed());
 
     // A single lookup returns a longer chunk list atomically with the name, before the file can be deleted.
     let is_truncated =

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use wmall_proto::rpc::MetadataRequest;
 
-use crate::combiner::{Caller, Combiner, Joined};
+use crate::combiner::{Caller, Combiner, JoinOutcome};
 use crate::store::ClientInner;
 
 /// Timeout for asking whether the cluster accepts batches.
@@ -32,11 +32,12 @@ impl ClientInner {
     >(
         self: &Arc<Self>,
         queue: &Arc<Combiner<I, O>>,
-        (item, bytes): (I, usize),
+        item: I,
+        bytes: usize,
         send: impl FnOnce(Arc<Self>, Vec<(I, Caller<O>)>) -> F + Send + 'static,
-    ) -> Joined<O> {
+    ) -> JoinOutcome<O> {
         if self.queues.accepted() == Some(false) {
-            return Joined::Single { _in_flight: None };
+            return JoinOutcome::Single { _in_flight: None };
         }
 
         let joined = queue.join(item, bytes, || {

@@ -9,15 +9,15 @@ use wmall_proto::rpc::{Ack, DataRequest, PutOutcome, PutRequest, Response};
 use wmall_proto::{NodeName, RpcError};
 use wmall_transport::Endpoint;
 
-use crate::combiner::{Caller, Joined};
+use crate::combiner::{Caller, JoinOutcome};
 use crate::map::SlotTarget;
-use crate::queues::{PUT_TIMEOUT, SmallPut, Stored};
+use crate::queues::{BatchPutOutcome, PUT_TIMEOUT, SmallPut};
 use crate::store::{ClientInner, unexpected};
 
 /// A chunk, with the slots of its replica set that are responsive.
-struct Placed {
+struct PlacedChunk {
     put: SmallPut,
-    caller: Caller<Stored>,
+    caller: Caller<BatchPutOutcome>,
     row_version: u64,
     slots: Vec<SlotTarget>,
 }
@@ -29,33 +29,38 @@ impl ClientInner {
         topology
             .row_of(put.pool, &put.chunk)
             .is_some_and(|(_, row)| {
-                let slots = self.map.slots(&topology, row);
-                let responsive = slots.iter().filter(|slot| !slot.silent);
+                let slots = self.map.write_targets(&topology, row);
+                let responsive = slots.iter().filter(|slot| !slot.is_unresponsive);
                 self.endpoint
                     .have_coded_paths(responsive.map(|slot| &slot.target))
             })
     }
 
     /// Stores a small chunk in a batch, unless it should be sent alone.
-    pub(crate) async fn put_in_batch(self: &Arc<Self>, put: SmallPut) -> Joined<Stored> {
+    pub(crate) async fn put_in_batch(
+        self: &Arc<Self>,
+        put: SmallPut,
+    ) -> JoinOutcome<BatchPutOutcome> {
         if !self.map.is_replicated(put.pool) && !self.accepts_coded_batch(&put) {
-            return Joined::Single { _in_flight: None };
+            return JoinOutcome::Single { _in_flight: None };
         }
         let bytes = put.bytes.len();
-        self.combine(&self.queues.puts, (put, bytes), send).await
+        self.combine(&self.queues.puts, put, bytes, send_puts).await
     }
 }
 
-async fn send(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<Stored>)>) {
+async fn send_puts(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<BatchPutOutcome>)>) {
     let topology = store.map.topology();
     let mut placed = Vec::with_capacity(calls.len());
     for (put, caller) in calls {
         let Some((_, row)) = topology.row_of(put.pool, &put.chunk) else {
             continue;
         };
-        let mut slots = store.nearest_first(store.map.slots(&topology, row)).await;
-        slots.retain(|slot| !slot.silent);
-        placed.push(Placed {
+        let mut slots = store
+            .nearest_first(store.map.write_targets(&topology, row))
+            .await;
+        slots.retain(|slot| !slot.is_unresponsive);
+        placed.push(PlacedChunk {
             put,
             caller,
             row_version: row.version,
@@ -67,7 +72,7 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<Stored>)>) {
     let (all, quorum) = placed
         .into_iter()
         .partition(|chunk| chunk.put.ack == Ack::All);
-    let groups = [all, quorum].map(|chunks| by_primary(&store.endpoint, chunks));
+    let groups = [all, quorum].map(|chunks| group_by_primary(&store.endpoint, chunks));
     join_all(
         groups
             .into_iter()
@@ -79,7 +84,7 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<Stored>)>) {
 
 /// Splits chunks into few groups, each with a node that has a slot for all its chunks. That slot is moved to the
 /// front of each chunk's list. Chunks without a responsive slot are dropped.
-fn by_primary(endpoint: &Endpoint, mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
+fn group_by_primary(endpoint: &Endpoint, mut rest: Vec<PlacedChunk>) -> Vec<Vec<PlacedChunk>> {
     let mut groups = Vec::new();
     loop {
         let mut counts: BTreeMap<&NodeName, usize> = BTreeMap::new();
@@ -103,24 +108,24 @@ fn by_primary(endpoint: &Endpoint, mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
 
         rest.iter_mut()
             .for_each(|chunk| chunk.slots.sort_by_key(|slot| slot.target.node != node));
-        let is_there = |chunk: &mut Placed| {
+        let has_slot_on_node = |chunk: &mut PlacedChunk| {
             chunk
                 .slots
                 .first()
                 .is_some_and(|slot| slot.target.node == node)
         };
-        groups.push(rest.extract_if(.., is_there).collect());
+        groups.push(rest.extract_if(.., has_slot_on_node).collect());
     }
 }
 
 /// Sends a group to its primary, and records which nodes and disks failed.
-async fn send_group(store: &ClientInner, group: Vec<Placed>) {
-    let begun = store.running.now();
+async fn send_group(store: &ClientInner, group: Vec<PlacedChunk>) {
+    let begun = store.running_clock.now();
     let started = Instant::now();
-    let answer = call(store, &group).await;
+    let answer = call_primary(store, &group).await;
 
     // Do not blame a node if this process was suspended during the call.
-    let blame = store.running.stopped_since(begun).is_none();
+    let blame = store.running_clock.suspended_since(begun).is_none();
     let avoid = |slot: &SlotTarget, error: &RpcError| {
         if blame {
             store.map.avoid(slot, error.code);
@@ -143,23 +148,23 @@ async fn send_group(store: &ClientInner, group: Vec<Placed>) {
                 .for_each(|slot| avoid(slot, &failure.error));
         }
 
-        chunk.caller.reply(Stored {
+        chunk.caller.reply(BatchPutOutcome {
             row_version: chunk.row_version,
             outcome,
         });
     }
 }
 
-async fn call(
+async fn call_primary(
     store: &ClientInner,
-    group: &[Placed],
+    group: &[PlacedChunk],
 ) -> Result<Vec<Result<PutOutcome, RpcError>>, RpcError> {
-    let request = |Placed {
+    let request = |PlacedChunk {
                        put,
                        row_version,
                        slots,
                        ..
-                   }: &Placed| PutRequest {
+                   }: &PlacedChunk| PutRequest {
         upload: put.upload,
         pool: put.pool,
         chunk: put.chunk,

@@ -15,8 +15,8 @@ use wmall_proto::rpc::{DataRequest, ReadRequest, Response};
 use wmall_proto::{ChunkId, ErrorCode, RpcError};
 use wmall_transport::{Body, Target, progress};
 
-use crate::combiner::{Caller, Joined};
-use crate::grants::showing;
+use crate::combiner::{Caller, JoinOutcome};
+use crate::grants::attach_passes;
 use crate::queues::SmallRead;
 use crate::store::{ClientInner, unexpected};
 
@@ -36,23 +36,27 @@ struct PieceRead {
 
 impl ClientInner {
     /// Reads a small chunk in a batch, unless it should be read alone.
-    pub(crate) async fn read_in_batch(self: &Arc<Self>, read: SmallRead) -> Joined<Bytes> {
+    pub(crate) async fn read_in_batch(self: &Arc<Self>, read: SmallRead) -> JoinOutcome<Bytes> {
         let bytes = read.length as usize;
-        self.combine(&self.queues.reads, (read, bytes), send).await
+        self.combine(&self.queues.reads, read, bytes, send_reads)
+            .await
     }
 }
 
 /// Returns the reads whose bytes make up a chunk, or `None` if the chunk has to be read alone.
-async fn plan(store: &ClientInner, read: &SmallRead) -> Option<Vec<(Target, ReadRequest)>> {
+async fn plan_piece_reads(
+    store: &ClientInner,
+    read: &SmallRead,
+) -> Option<Vec<(Target, ReadRequest)>> {
     let topology = store.map.topology();
     let (_, row) = topology.row_of(read.pool, &read.chunk)?;
     let scheme = topology.pools.get(&read.pool)?.pool.scheme;
 
     let places = store
         .map
-        .places(&topology, row, scheme.first_slot(&read.chunk));
+        .read_targets(&topology, row, scheme.first_slot(&read.chunk));
     let mut places = store.nearest_first(places).await;
-    places.retain(|place| !place.silent);
+    places.retain(|place| !place.is_unresponsive);
 
     let piece = |number: u8| {
         let slot = scheme.is_striped().then_some(number);
@@ -71,11 +75,11 @@ async fn plan(store: &ClientInner, read: &SmallRead) -> Option<Vec<(Target, Read
     (0..scheme.needed() as u8).map(piece).collect()
 }
 
-async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
+async fn send_reads(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
     let mut groups: HashMap<Target, Vec<PieceRead>> = HashMap::new();
     let mut chunks = Vec::new();
     for (read, caller) in calls {
-        let Some(requests) = plan(&store, &read).await else {
+        let Some(requests) = plan_piece_reads(&store, &read).await else {
             continue;
         };
         let allowance = store
@@ -102,7 +106,7 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
 }
 
 /// Waits for a chunk's pieces. Gives up on a shard that is much later than the others, because a single read can hedge.
-async fn collect(
+async fn collect_pieces(
     awaited: Vec<oneshot::Receiver<Vec<u8>>>,
     allowance: Duration,
 ) -> Option<Vec<Vec<u8>>> {
@@ -129,7 +133,7 @@ async fn deliver(
     allowance: Duration,
     caller: Caller<Bytes>,
 ) {
-    let Some(pieces) = collect(pieces, allowance).await else {
+    let Some(pieces) = collect_pieces(pieces, allowance).await else {
         return;
     };
 
@@ -151,7 +155,7 @@ async fn read_group(
     group: Vec<PieceRead>,
 ) -> Result<(), RpcError> {
     let requests = group.iter().map(|piece| piece.request.clone()).collect();
-    let request = showing(
+    let request = attach_passes(
         group.iter().filter_map(|piece| piece.pass),
         DataRequest::ReadBatch(requests),
     );

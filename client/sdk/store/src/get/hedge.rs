@@ -13,8 +13,8 @@ use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 use wmall_transport::collect;
 use wmall_transport::progress::{self, Progress};
 
-use crate::combiner::Joined;
-use crate::grants::{Origin, showing};
+use crate::combiner::JoinOutcome;
+use crate::grants::{ChunkOrigin, attach_passes};
 use crate::latency::MAX_HEDGE_DELAY;
 use crate::map::SlotTarget;
 use crate::queues::SmallRead;
@@ -27,11 +27,11 @@ pub(super) const SLOT_TIMEOUT: Duration = Duration::from_secs(15);
 /// retry.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 /// Delay between rounds over all slots.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Describes the piece to read from a slot.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Wanted {
+pub(crate) struct WantedPiece {
     pub(crate) pool: PoolId,
     pub(crate) chunk: ChunkId,
     /// Slot number of a shard. `None` for a replica, which is identical in every slot.
@@ -40,12 +40,12 @@ pub(crate) struct Wanted {
     pub(crate) length: u32,
     /// Expected digest of the piece, or `None` if the caller verifies it.
     pub(crate) digest: Option<[u8; 32]>,
-    pub(crate) origin: Origin,
+    pub(crate) origin: ChunkOrigin,
 }
 
-impl Wanted {
+impl WantedPiece {
     /// Describes a whole replica, whose digest is the chunk id.
-    pub(crate) fn copy(pool: PoolId, (chunk, origin): (ChunkId, Origin), length: u32) -> Self {
+    pub(crate) fn replica(pool: PoolId, chunk: ChunkId, origin: ChunkOrigin, length: u32) -> Self {
         Self {
             pool,
             chunk,
@@ -62,7 +62,7 @@ impl ClientInner {
     pub(crate) async fn fetch_small(
         self: &Arc<Self>,
         pool: PoolId,
-        (chunk, origin): (ChunkId, Origin),
+        (chunk, origin): (ChunkId, ChunkOrigin),
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let pass = self.pass(origin).await?;
@@ -75,8 +75,8 @@ impl ClientInner {
             })
             .await
         {
-            Joined::Done(bytes) => Ok(vec![bytes]),
-            _single @ Joined::Single { .. } => {
+            JoinOutcome::Done(bytes) => Ok(vec![bytes]),
+            _single @ JoinOutcome::Single { .. } => {
                 Box::pin(self.fetch_chunk(pool, (chunk, origin), length)).await
             }
         }
@@ -87,15 +87,15 @@ impl ClientInner {
     pub(crate) async fn fetch_chunk(
         self: &Arc<Self>,
         mut pool: PoolId,
-        (chunk, origin): (ChunkId, Origin),
+        (chunk, origin): (ChunkId, ChunkOrigin),
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
-        let begun = self.running.now();
-        let mut transferring = Duration::ZERO;
+        let begun = self.running_clock.now();
+        let mut deadline_extension = Duration::ZERO;
         let mut tried = vec![pool];
 
         loop {
-            let round = self.running.now();
+            let round_start = self.running_clock.now();
             // Retrying cannot help a caller who gets no grant.
             if let Some(error) = self
                 .pass(origin)
@@ -115,12 +115,15 @@ impl ClientInner {
             let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
 
             let slots = self
-                .nearest_first(self.map.places(&topology, row, scheme.first_slot(&chunk)))
+                .nearest_first(
+                    self.map
+                        .read_targets(&topology, row, scheme.first_slot(&chunk)),
+                )
                 .await;
             let outcome = if scheme.is_striped() {
-                Box::pin(self.gather(slots, scheme, pool, (chunk, origin), length)).await
+                Box::pin(self.fetch_from_shards(slots, scheme, pool, chunk, origin, length)).await
             } else {
-                self.race(slots, Wanted::copy(pool, (chunk, origin), length))
+                self.read_replica_hedged(slots, WantedPiece::replica(pool, chunk, origin, length))
                     .await
             };
             let error = match outcome {
@@ -128,8 +131,12 @@ impl ClientInner {
                 Err(error) => error,
             };
 
-            transferring += self.running.since(round).saturating_sub(CHUNK_DEADLINE / 2);
-            if self.running.since(begun) + PAUSE >= CHUNK_DEADLINE + transferring {
+            deadline_extension += self
+                .running_clock
+                .since(round_start)
+                .saturating_sub(CHUNK_DEADLINE / 2);
+            if self.running_clock.since(begun) + RETRY_DELAY >= CHUNK_DEADLINE + deadline_extension
+            {
                 let reason =
                     format!("cannot read chunk {chunk} from its data nodes; last error: {error}");
                 return Err(RpcError::new(ErrorCode::Unavailable, reason)
@@ -146,14 +153,14 @@ impl ClientInner {
                 }
             }
 
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             Box::pin(self.refresh_for_retry()).await;
         }
     }
 
     /// Returns the next pool after `pool` that stores the chunk's file. Returns the file's first
     /// pool if `pool` is its last or no longer stores it.
-    async fn next_pool(&self, origin: Origin, pool: PoolId) -> Option<PoolId> {
+    async fn next_pool(&self, origin: ChunkOrigin, pool: PoolId) -> Option<PoolId> {
         let pools = self
             .file_page(origin.file, u64::MAX)
             .await
@@ -163,26 +170,26 @@ impl ClientInner {
 
         let following = pools.iter().skip_while(|other| **other != pool).nth(1);
         let current = *following.or(pools.first())?;
-        self.need_pool(current).await.ok().map(|()| current)
+        self.ensure_pool(current).await.ok().map(|()| current)
     }
 
     /// Reads a replica from the first slot that delivers it. Starts another read whenever one fails
     /// or stalls.
-    async fn race(
+    async fn read_replica_hedged(
         self: &Arc<Self>,
         slots: Vec<SlotTarget>,
-        wanted: Wanted,
+        wanted: WantedPiece,
     ) -> Result<Vec<Bytes>, RpcError> {
         let mut waiting = slots.iter();
         let progress = Progress::default();
         let mut running = FuturesUnordered::new();
-        let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has no disks");
+        let mut last_error = RpcError::new(ErrorCode::Unavailable, "the replica set has no disks");
 
         loop {
             if let Some(slot) = waiting.next() {
                 running.push(progress.track(self.read_slot(slot, wanted)));
             } else if running.is_empty() {
-                return Err(last);
+                return Err(last_error);
             }
 
             let hedge = if waiting.len() == 0 {
@@ -192,7 +199,7 @@ impl ClientInner {
             };
             match progress.timeout(hedge, running.next()).await {
                 Ok(Some(Ok(parts))) => return Ok(parts),
-                Ok(Some(Err(error))) => last = error,
+                Ok(Some(Err(error))) => last_error = error,
                 Ok(None) | Err(_) => {}
             }
         }
@@ -215,7 +222,7 @@ impl ClientInner {
     pub(crate) async fn read_slot(
         &self,
         slot: &SlotTarget,
-        wanted: Wanted,
+        wanted: WantedPiece,
     ) -> Result<Vec<Bytes>, RpcError> {
         let reading =
             Box::pin(self.with_pass(wanted.origin, |pass| self.read_timed(slot, wanted, pass)));
@@ -223,7 +230,7 @@ impl ClientInner {
         if self.endpoint.allowance([&slot.target]).is_zero() {
             return reading.await;
         }
-        self.downloads
+        self.download_windows
             .run(&slot.target, wanted.length.into(), reading)
             .await
     }
@@ -231,32 +238,32 @@ impl ClientInner {
     async fn read_timed(
         &self,
         slot: &SlotTarget,
-        wanted: Wanted,
+        wanted: WantedPiece,
         pass: Option<Pass>,
     ) -> Result<Vec<Bytes>, RpcError> {
-        let mut timing = Timing {
+        let mut timing = ReadTimer {
             store: self,
             disk: slot.disk,
             bytes: wanted.length,
             started: Instant::now(),
-            ended: None,
+            is_valid_sample: None,
         };
-        let begun = self.running.now();
+        let begun = self.running_clock.now();
         let outcome = progress::timeout(SLOT_TIMEOUT, self.read_whole(slot, &wanted, pass)).await;
 
         // Do not blame the node if this process was suspended during the read.
-        let stopped = self.running.stopped_since(begun).is_some();
+        let was_suspended = self.running_clock.suspended_since(begun).is_some();
         // A read that failed with an error says nothing about the disk's speed.
-        timing.ended = Some(matches!(outcome, Ok(Ok(_)) | Err(_)) && !stopped);
+        timing.is_valid_sample = Some(matches!(outcome, Ok(Ok(_)) | Err(_)) && !was_suspended);
         drop(timing);
 
-        let late = |_| {
+        let timed_out = |_| {
             RpcError::new(
                 ErrorCode::Timeout,
                 format!("reading from {} timed out", slot.target.node),
             )
         };
-        let outcome = outcome.map_err(late).and_then(|o| o);
+        let outcome = outcome.map_err(timed_out).and_then(|o| o);
 
         if let Err(error) = &outcome {
             match error.code {
@@ -266,7 +273,7 @@ impl ClientInner {
                 ErrorCode::HashMismatch | ErrorCode::NotFound => {
                     self.request_piece_check(slot, &wanted)
                 }
-                _ if stopped => {}
+                _ if was_suspended => {}
                 // The grant needs renewing, which is not the node's fault.
                 ErrorCode::Denied if pass.is_some() => {}
                 _ => self.map.avoid(slot, error.code),
@@ -275,10 +282,10 @@ impl ClientInner {
         outcome
     }
 
-    pub(crate) fn request_piece_check(&self, slot: &SlotTarget, wanted: &Wanted) {
+    pub(crate) fn request_piece_check(&self, slot: &SlotTarget, wanted: &WantedPiece) {
         let endpoint = self.endpoint.clone();
         let target = slot.target.clone();
-        let &Wanted {
+        let &WantedPiece {
             pool,
             chunk,
             slot: number,
@@ -292,7 +299,7 @@ impl ClientInner {
             slot: number,
             digest,
         };
-        let check = showing(
+        let check = attach_passes(
             self.grants.cached(wanted.origin),
             DataRequest::CheckPiece(check),
         );
@@ -305,10 +312,10 @@ impl ClientInner {
     pub(super) async fn read_whole(
         &self,
         slot: &SlotTarget,
-        wanted: &Wanted,
+        wanted: &WantedPiece,
         pass: Option<Pass>,
     ) -> Result<Vec<Bytes>, RpcError> {
-        let &Wanted {
+        let &WantedPiece {
             pool,
             chunk,
             slot: number,
@@ -326,7 +333,7 @@ impl ClientInner {
             // The extra byte reveals a piece that is too long.
             length: length.saturating_add(1),
         };
-        let read = showing(pass, DataRequest::ReadPiece(read));
+        let read = attach_passes(pass, DataRequest::ReadPiece(read));
 
         let call = self
             .endpoint
@@ -359,19 +366,19 @@ impl ClientInner {
 }
 
 /// Records a read's latency on drop, so that a read cancelled by a faster hedge is recorded too.
-struct Timing<'a> {
+struct ReadTimer<'a> {
     store: &'a ClientInner,
     disk: DiskId,
     bytes: u32,
     started: Instant,
     /// `None` while the read is running; afterwards, whether its duration is a valid latency sample.
-    ended: Option<bool>,
+    is_valid_sample: Option<bool>,
 }
 
-impl Drop for Timing<'_> {
+impl Drop for ReadTimer<'_> {
     fn drop(&mut self) {
         let took = self.started.elapsed();
-        match self.ended {
+        match self.is_valid_sample {
             Some(true) => self.store.map.record_read(self.disk, self.bytes, took),
             Some(false) => {}
             None => self

@@ -23,10 +23,10 @@ use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
 use wmall_transport::progress;
 
-pub(crate) use hedge::Wanted;
+pub(crate) use hedge::WantedPiece;
 
 use crate::error::ClientError;
-use crate::grants::Origin;
+use crate::grants::ChunkOrigin;
 use crate::seal::{ID_BYTES, Opener, SealKeys, content_size};
 use crate::store::{Client, ClientInner, Progress, unexpected};
 
@@ -51,7 +51,7 @@ struct ChunkSlice {
 }
 
 /// A running chunk fetch. Dropping it aborts the fetch.
-type Fetching = AbortOnDropHandle<Result<Vec<Bytes>, RpcError>>;
+type FetchTask = AbortOnDropHandle<Result<Vec<Bytes>, RpcError>>;
 
 /// A download in progress, returned by [`Client::get`]. Yields verified bytes in order. Dropping it cancels
 /// the download.
@@ -60,9 +60,9 @@ pub struct Download {
     manifest: Arc<Manifest>,
     pool: PoolId,
     waiting: VecDeque<ChunkSlice>,
-    running: VecDeque<(Range<usize>, Fetching)>,
+    running: VecDeque<(Range<usize>, FetchTask)>,
     /// Progress of the running fetches.
-    fetching: progress::Progress,
+    fetch_progress: progress::Progress,
     ready: VecDeque<Bytes>,
     /// The error of a chunk that could not be read. No later bytes may be returned.
     failure: Option<RpcError>,
@@ -126,7 +126,7 @@ impl Client {
     ) -> Result<Download, ClientError> {
         let (page, pool, keys) = self.first_page_with_keys(source).await?;
         let (manifest, pool) = self.complete_manifest(page, pool).await?;
-        Download::new(self.inner.clone(), (Arc::new(manifest), pool), range, keys)
+        Download::new(self.inner.clone(), Arc::new(manifest), pool, range, keys)
     }
 
     /// Like [`Client::get`] for a whole object, and also returns its attributes, which may be empty.
@@ -139,9 +139,9 @@ impl Client {
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<(Download, Attributes), ClientError> {
-        let (found, keys) = self.inner.find(bucket, name, true).await?;
+        let (found, keys) = self.inner.find_object(bucket, name, true).await?;
         let (manifest, pool) = self.complete_manifest(found.file, Some(found.pool)).await?;
-        let download = Download::new(self.inner.clone(), (Arc::new(manifest), pool), None, keys?)?;
+        let download = Download::new(self.inner.clone(), Arc::new(manifest), pool, None, keys?)?;
         Ok((download, found.attributes.unwrap_or_default()))
     }
 
@@ -159,7 +159,8 @@ impl Client {
         let (manifest, pool) = self.manifest(&Source::File(file)).await?;
         Download::new(
             self.inner.clone(),
-            (Arc::new(manifest), pool),
+            Arc::new(manifest),
+            pool,
             range,
             Some(keys),
         )
@@ -172,7 +173,7 @@ impl Client {
         let Source::Object(bucket, name) = source else {
             return Ok((self.first_page(source).await?.0, None, None));
         };
-        let (found, keys) = self.inner.find(bucket, name, false).await?;
+        let (found, keys) = self.inner.find_object(bucket, name, false).await?;
         Ok((found.file, Some(found.pool), keys?))
     }
 
@@ -197,7 +198,7 @@ impl Client {
         }
 
         let (manifest, pool) = self.complete_manifest(page, pool).await?;
-        let download = Download::new(self.inner.clone(), (Arc::new(manifest), pool), None, keys)?;
+        let download = Download::new(self.inner.clone(), Arc::new(manifest), pool, None, keys)?;
         download.copy_to(&mut bytes, None).await.map(|_| bytes)
     }
 
@@ -215,7 +216,7 @@ impl Client {
 
     /// Returns the start of a file's chunk list, and for an object its bucket's pool.
     async fn first_page(&self, source: &Source) -> Result<(FilePage, Option<PoolId>), ClientError> {
-        self.inner.need_map().await?;
+        self.inner.ensure_map().await?;
         let (page, pool) = match source {
             Source::File(id) => (self.inner.file_page(*id, 0).await?, None),
             Source::Object(bucket, name) => {
@@ -281,7 +282,7 @@ impl Client {
 
         let pool = pool.or(pools.first().copied());
         let pool = pool.ok_or_else(|| RpcError::internal("the file's record lists no pool"))?;
-        self.inner.need_pool(pool).await?;
+        self.inner.ensure_pool(pool).await?;
         Ok((manifest, pool))
     }
 }
@@ -326,7 +327,7 @@ fn check_range(range: Option<Range<u64>>, size: u64) -> Result<Range<u64>, RpcEr
 }
 
 /// Splits a byte range of a file into one slice per chunk.
-fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
+fn chunk_slices(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
     if range.is_empty() {
         return VecDeque::new();
     }
@@ -334,7 +335,7 @@ fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
     let size = u64::from(manifest.chunk_size());
     let first = range.start / size;
     let last = (range.end - 1) / size;
-    let cut = |number: u64| {
+    let slice_of = |number: u64| {
         let start = range.start.saturating_sub(number * size) as usize;
         let end = (range.end - number * size).min(size) as usize;
         ChunkSlice {
@@ -342,13 +343,14 @@ fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
             within: start..end,
         }
     };
-    (first..=last).map(cut).collect()
+    (first..=last).map(slice_of).collect()
 }
 
 impl Download {
     fn new(
         store: Arc<ClientInner>,
-        (manifest, pool): (Arc<Manifest>, PoolId),
+        manifest: Arc<Manifest>,
+        pool: PoolId,
         range: Option<Range<u64>>,
         keys: Option<SealKeys>,
     ) -> Result<Self, ClientError> {
@@ -359,7 +361,7 @@ impl Download {
         let length = range.end - range.start;
 
         let sealed = keys.map(|keys| (keys.clone(), keys.opener(size, range.clone())));
-        let waiting = cuts(
+        let waiting = chunk_slices(
             &manifest,
             sealed
                 .as_ref()
@@ -372,7 +374,7 @@ impl Download {
             pool,
             waiting,
             running: VecDeque::new(),
-            fetching: progress::Progress::default(),
+            fetch_progress: progress::Progress::default(),
             ready: VecDeque::new(),
             failure: None,
             length,
@@ -389,7 +391,8 @@ impl Download {
     pub fn range(&self, range: Range<u64>) -> Result<Self, ClientError> {
         Self::new(
             self.store.clone(),
-            (self.manifest.clone(), self.pool),
+            self.manifest.clone(),
+            self.pool,
             Some(range),
             self.keys().cloned(),
         )
@@ -426,7 +429,8 @@ impl Download {
         let range = (self.manifest.size() > 0).then_some(0..ID_BYTES as u64);
         let start = Self::new(
             self.store.clone(),
-            (self.manifest.clone(), self.pool),
+            self.manifest.clone(),
+            self.pool,
             range,
             None,
         )?;
@@ -491,7 +495,7 @@ impl Download {
 
     /// Waits for the next chunk, and stores its bytes or its error. Returns false if no chunk is left.
     async fn fetch_next(&mut self) -> bool {
-        self.start_more();
+        self.fill_window();
         // The fetch leaves the queue only when it is complete, in case this future is dropped.
         let Some((within, task)) = self.running.front_mut() else {
             return false;
@@ -499,7 +503,7 @@ impl Download {
 
         let within = within.clone();
         let fetched = self
-            .fetching
+            .fetch_progress
             .share(task)
             .await
             .map_err(RpcError::internal)
@@ -508,7 +512,7 @@ impl Download {
 
         match fetched {
             Ok(parts) => {
-                self.start_more();
+                self.fill_window();
                 self.ready = clip(parts, within);
             }
             Err(error) => self.failure = Some(error),
@@ -545,17 +549,17 @@ impl Download {
         Ok(written)
     }
 
-    fn start_more(&mut self) {
+    fn fill_window(&mut self) {
         let window = (WINDOW_BYTES / self.manifest.chunk_size() as usize).clamp(2, WINDOW_CHUNKS);
         while self.running.len() < window {
-            let Some(cut) = self.waiting.pop_front() else {
+            let Some(slice) = self.waiting.pop_front() else {
                 return;
             };
 
             let store = self.store.clone();
             let pool = self.pool;
-            let chunk = Origin::chunk(&self.manifest, cut.number);
-            let length = self.manifest.chunk_length(cut.number);
+            let chunk = ChunkOrigin::chunk(&self.manifest, slice.number);
+            let length = self.manifest.chunk_length(slice.number);
             let is_small = self.is_small();
             let fetch = async move {
                 match is_small {
@@ -565,9 +569,9 @@ impl Download {
             };
 
             self.running.push_back((
-                cut.within,
+                slice.within,
                 AbortOnDropHandle::new(wmall_tasks::spawn(
-                    self.fetching.track(fetch).in_current_span(),
+                    self.fetch_progress.track(fetch).in_current_span(),
                 )),
             ));
         }
@@ -602,14 +606,14 @@ mod tests {
     }
 
     fn plan(size: u64, range: Range<u64>) -> Vec<(usize, Range<usize>)> {
-        cuts(&manifest(size), range)
+        chunk_slices(&manifest(size), range)
             .into_iter()
             .map(|c| (c.number, c.within))
             .collect()
     }
 
     #[test]
-    fn a_range_becomes_cuts_of_chunks() {
+    fn range_splits_into_chunk_slices() {
         assert_eq!(plan(200_000, 0..200_000).len(), 4);
         assert_eq!(
             plan(200_000, 65_535..65_537),

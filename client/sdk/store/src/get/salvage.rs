@@ -12,9 +12,9 @@ use wmall_proto::{ChunkId, DiskId, ErrorCode, RpcError, Scheme, Topology};
 use wmall_transport::Target;
 use wmall_transport::progress;
 
-use super::hedge::{SLOT_TIMEOUT, Wanted};
+use super::hedge::{SLOT_TIMEOUT, WantedPiece};
 use crate::error::ClientError;
-use crate::grants::Origin;
+use crate::grants::ChunkOrigin;
 use crate::map::SlotTarget;
 use crate::store::{Client, ClientInner, Progress};
 
@@ -43,7 +43,7 @@ impl Client {
         let mut written = 0;
         for (number, chunk) in manifest.chunks().iter().enumerate() {
             let mut pass = None;
-            if self.inner.grants.applies {
+            if self.inner.grants.role_needs_grants {
                 let query = Query::Salvage {
                     file: manifest.id(),
                     chunks: vec![*chunk],
@@ -55,7 +55,7 @@ impl Client {
                     .and_then(|grant| grant.pass(0));
             }
 
-            let chunk = Origin::chunk(manifest, number);
+            let chunk = ChunkOrigin::chunk(manifest, number);
             let length = manifest.chunk_length(number);
             for part in self.inner.find_chunk(chunk, length, pass).await? {
                 writer.write_all(&part).await.map_err(failed)?;
@@ -73,7 +73,7 @@ impl ClientInner {
     /// disks.
     async fn find_chunk(
         &self,
-        (chunk, origin): (ChunkId, Origin),
+        (chunk, origin): (ChunkId, ChunkOrigin),
         length: u32,
         pass: Option<Pass>,
     ) -> Result<Vec<Bytes>, RpcError> {
@@ -82,10 +82,10 @@ impl ClientInner {
             for (pool, entry) in &topology.pools {
                 let scheme = entry.pool.scheme;
                 let places = match topology.row_of(*pool, &chunk) {
-                    Some((_, row)) if !is_exhaustive => self.map.places(&topology, row, 0),
+                    Some((_, row)) if !is_exhaustive => self.map.read_targets(&topology, row, 0),
                     _ => every_place(&topology, scheme),
                 };
-                let whole = Wanted::copy(*pool, (chunk, origin), length);
+                let whole = WantedPiece::replica(*pool, chunk, origin, length);
                 let found = match scheme.is_striped() {
                     true => self.find_stripe(&places, scheme, whole, pass).await,
                     false => self.find_piece(&places, whole, pass).await,
@@ -105,7 +105,7 @@ impl ClientInner {
     async fn find_piece(
         &self,
         places: &[SlotTarget],
-        wanted: Wanted,
+        wanted: WantedPiece,
         pass: Option<Pass>,
     ) -> Option<Vec<Bytes>> {
         for place in places {
@@ -123,12 +123,12 @@ impl ClientInner {
         &self,
         places: &[SlotTarget],
         scheme: Scheme,
-        whole @ Wanted { chunk, length, .. }: Wanted,
+        whole @ WantedPiece { chunk, length, .. }: WantedPiece,
         pass: Option<Pass>,
     ) -> Option<Vec<Bytes>> {
         let mut pieces = Vec::new();
         for slot in 0..scheme.width() as u8 {
-            let wanted = Wanted {
+            let wanted = WantedPiece {
                 slot: Some(slot),
                 length: scheme.piece_length(length),
                 digest: None,
@@ -170,7 +170,7 @@ fn every_place(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
             slot,
             disk,
             target,
-            silent: false,
+            is_unresponsive: false,
             slow: false,
             moving: true,
             is_filling: false,

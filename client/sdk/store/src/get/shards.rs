@@ -16,8 +16,8 @@ use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, Scheme};
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{Progress, inherit};
 
-use super::hedge::{SLOT_TIMEOUT, Wanted};
-use crate::grants::Origin;
+use super::hedge::{SLOT_TIMEOUT, WantedPiece};
+use crate::grants::ChunkOrigin;
 use crate::map::SlotTarget;
 use crate::store::{ClientInner, unexpected};
 
@@ -26,22 +26,22 @@ struct ShardRead {
     scheme: Scheme,
     pool: PoolId,
     chunk: ChunkId,
-    origin: Origin,
+    origin: ChunkOrigin,
     length: u32,
     /// The bytes of each shard, indexed by slot. Not verified on arrival.
     pieces: Vec<Option<Vec<Bytes>>>,
     /// The disk that each shard came from, indexed by slot. A moving slot has two candidate disks.
-    from: Vec<Option<DiskId>>,
+    source_disks: Vec<Option<DiskId>>,
     /// The shard digests, indexed by slot. Fetched only when needed.
     digests: Option<Vec<PieceDigest>>,
     /// Set once reconstruction with shards of unknown digest has failed the chunk's hash.
-    doubted: bool,
+    distrusts_unknown_digests: bool,
 }
 
 impl ShardRead {
-    fn wanted(&self, slot: u8) -> Wanted {
+    fn wanted(&self, slot: u8) -> WantedPiece {
         let length = self.scheme.piece_length(self.length);
-        Wanted {
+        WantedPiece {
             pool: self.pool,
             chunk: self.chunk,
             slot: Some(slot),
@@ -51,12 +51,12 @@ impl ShardRead {
         }
     }
 
-    fn had(&self) -> usize {
+    fn received_count(&self) -> usize {
         self.pieces.iter().flatten().count()
     }
 
     /// Returns the chunk if all data shards are present and together match its hash.
-    fn plain(&self) -> Option<Vec<Bytes>> {
+    fn join_data_shards(&self) -> Option<Vec<Bytes>> {
         let mut left = self.length as usize;
         let mut hasher = PartHasher::default();
         let mut out = Vec::new();
@@ -73,11 +73,11 @@ impl ShardRead {
 
     /// Drops pieces whose bytes don't match their digests, and returns their slots. Keeps pieces with an
     /// unknown digest until the chunk's own hash has failed with them (`doubted`).
-    fn drop_wrong(&mut self, digests: &[PieceDigest]) -> Vec<u8> {
+    fn drop_corrupt_shards(&mut self, digests: &[PieceDigest]) -> Vec<u8> {
         let mut wrong = Vec::new();
         for (slot, piece) in self.pieces.iter_mut().enumerate() {
             let Some(parts) = piece else { continue };
-            if digests.get(slot) == Some(&UNKNOWN_DIGEST) && !self.doubted {
+            if digests.get(slot) == Some(&UNKNOWN_DIGEST) && !self.distrusts_unknown_digests {
                 continue;
             }
 
@@ -94,7 +94,7 @@ impl ShardRead {
     }
 
     /// Reconstructs the chunk from the received shards and verifies its hash.
-    async fn computed(&self) -> Result<Vec<Bytes>, RpcError> {
+    async fn reconstruct(&self) -> Result<Vec<Bytes>, RpcError> {
         let scheme = self.scheme;
         let chunk = self.chunk;
         let length = self.length;
@@ -133,55 +133,57 @@ impl ShardRead {
 impl ClientInner {
     /// Fetches and verifies an erasure-coded chunk, reading as few shards as possible. `slots` is in order of
     /// preference.
-    pub(crate) async fn gather(
+    pub(crate) async fn fetch_from_shards(
         self: &Arc<Self>,
         slots: Vec<SlotTarget>,
         scheme: Scheme,
         pool: PoolId,
-        (chunk, origin): (ChunkId, Origin),
+        chunk: ChunkId,
+        origin: ChunkOrigin,
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let pieces = vec![None; scheme.width()];
         let from = vec![None; scheme.width()];
         let digests = None;
-        let mut gathering = ShardRead {
+        let mut shard_read = ShardRead {
             scheme,
             pool,
             chunk,
             origin,
             length,
             pieces,
-            from,
+            source_disks: from,
             digests,
-            doubted: false,
+            distrusts_unknown_digests: false,
         };
 
         let mut waiting = slots.iter();
         let mut running = JoinSet::new();
         let progress = Progress::default();
-        let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has too few disks");
+        let mut last_error =
+            RpcError::new(ErrorCode::Unavailable, "the replica set has too few disks");
         // Each slow read allows one additional read from another slot.
-        let mut late = 0;
+        let mut extra_reads = 0;
 
         loop {
-            if gathering.had() >= scheme.needed()
-                && let Some(parts) = self.assemble(&mut gathering, &slots).await?
+            if shard_read.received_count() >= scheme.needed()
+                && let Some(parts) = self.assemble(&mut shard_read, &slots).await?
             {
                 return Ok(parts);
             }
 
-            while gathering.had() + running.len() < scheme.needed() + late
+            while shard_read.received_count() + running.len() < scheme.needed() + extra_reads
                 && let Some(slot) = waiting.next()
             {
                 let store = self.clone();
                 let slot = slot.clone();
-                let wanted = gathering.wanted(slot.slot);
+                let wanted = shard_read.wanted(slot.slot);
                 let reading =
                     async move { (slot.slot, slot.disk, store.read_slot(&slot, wanted).await) };
                 running.spawn_boxed(inherit(progress.track(reading)).in_current_span());
             }
             if running.is_empty() {
-                return Err(last);
+                return Err(last_error);
             }
 
             let piece_length = scheme.piece_length(length);
@@ -192,13 +194,13 @@ impl ClientInner {
             };
             match progress.timeout(hedge, running.join_next()).await {
                 Ok(Some(Ok((slot, disk, Ok(parts))))) => {
-                    gathering.pieces[usize::from(slot)] = Some(parts);
-                    gathering.from[usize::from(slot)] = Some(disk);
+                    shard_read.pieces[usize::from(slot)] = Some(parts);
+                    shard_read.source_disks[usize::from(slot)] = Some(disk);
                 }
-                Ok(Some(Ok((_, _, Err(error))))) => last = error,
-                Ok(Some(Err(error))) => last = RpcError::internal(error),
+                Ok(Some(Ok((_, _, Err(error))))) => last_error = error,
+                Ok(Some(Err(error))) => last_error = RpcError::internal(error),
                 Ok(None) => {}
-                Err(_) => late += 1,
+                Err(_) => extra_reads += 1,
             }
         }
     }
@@ -207,25 +209,32 @@ impl ClientInner {
     /// are needed.
     async fn assemble(
         &self,
-        gathering: &mut ShardRead,
+        shard_read: &mut ShardRead,
         slots: &[SlotTarget],
     ) -> Result<Option<Vec<Bytes>>, RpcError> {
-        if let Some(parts) = gathering.plain() {
+        if let Some(parts) = shard_read.join_data_shards() {
             return Ok(Some(parts));
         }
 
-        let digests = match gathering.digests.take() {
+        let digests = match shard_read.digests.take() {
             Some(digests) => digests,
-            None => self.digests(gathering.pool, gathering.chunk).await?,
+            None => {
+                self.shard_digests(shard_read.pool, shard_read.chunk)
+                    .await?
+            }
         };
-        for slot in gathering.drop_wrong(&digests) {
+        for slot in shard_read.drop_corrupt_shards(&digests) {
             tracing::warn!(
                 name: "a_wrong_piece_asking_for_another_one",
-                slot, chunk = %gathering.chunk,
+                slot, chunk = %shard_read.chunk,
                 "a shard does not match its digest; fetching another shard"
             );
 
-            let from = gathering.from.get(usize::from(slot)).copied().flatten();
+            let from = shard_read
+                .source_disks
+                .get(usize::from(slot))
+                .copied()
+                .flatten();
             if let Some(target) = slots
                 .iter()
                 .find(|s| s.slot == slot && Some(s.disk) == from)
@@ -236,30 +245,34 @@ impl ClientInner {
                     .filter(|d| *d != UNKNOWN_DIGEST);
                 self.request_piece_check(
                     target,
-                    &Wanted {
+                    &WantedPiece {
                         digest,
-                        ..gathering.wanted(slot)
+                        ..shard_read.wanted(slot)
                     },
                 );
             }
         }
 
-        let guessed = (0..digests.len()).any(|slot| {
+        let has_unverified_shard = (0..digests.len()).any(|slot| {
             digests[slot] == UNKNOWN_DIGEST
-                && gathering.pieces.get(slot).is_some_and(Option::is_some)
+                && shard_read.pieces.get(slot).is_some_and(Option::is_some)
         });
-        gathering.digests = Some(digests);
-        if gathering.had() < gathering.scheme.needed() {
+        shard_read.digests = Some(digests);
+        if shard_read.received_count() < shard_read.scheme.needed() {
             return Ok(None);
         }
 
-        match gathering.computed().await {
+        match shard_read.reconstruct().await {
             // A shard with an unknown digest may be corrupt. Drop all such shards and fetch others.
-            Err(error) if error.code == ErrorCode::Corrupt && guessed && !gathering.doubted => {
-                gathering.doubted = true;
-                let digests = gathering.digests.take().unwrap_or_default();
-                gathering.drop_wrong(&digests);
-                gathering.digests = Some(digests);
+            Err(error)
+                if error.code == ErrorCode::Corrupt
+                    && has_unverified_shard
+                    && !shard_read.distrusts_unknown_digests =>
+            {
+                shard_read.distrusts_unknown_digests = true;
+                let digests = shard_read.digests.take().unwrap_or_default();
+                shard_read.drop_corrupt_shards(&digests);
+                shard_read.digests = Some(digests);
                 Ok(None)
             }
             // A faulty writer has committed the digest of a wrong shard.
@@ -271,8 +284,8 @@ impl ClientInner {
                     origin,
                     length,
                     ..
-                } = gathering;
-                let whole = Wanted::copy(pool, (chunk, origin), length);
+                } = shard_read;
+                let whole = WantedPiece::replica(pool, chunk, origin, length);
                 let finding = self.find_stripe(slots, scheme, whole, self.pass(origin).await?);
                 Box::pin(finding).await.map(Some).ok_or(error)
             }
@@ -282,7 +295,11 @@ impl ClientInner {
 
     /// Fetches the digests of a chunk's shards. Any metadata node may respond: wrong digests can only make
     /// the read fail.
-    async fn digests(&self, pool: PoolId, chunk: ChunkId) -> Result<Vec<PieceDigest>, RpcError> {
+    async fn shard_digests(
+        &self,
+        pool: PoolId,
+        chunk: ChunkId,
+    ) -> Result<Vec<PieceDigest>, RpcError> {
         let query = Query::Chunk(chunk);
         let reply = match self.read_stale(query.clone()).await {
             Err(error) if error.code == ErrorCode::NotFound => self.read(query).await?,
@@ -302,7 +319,7 @@ impl ClientInner {
 mod tests {
     use super::*;
 
-    fn gathering(chunk: &[u8]) -> (ShardRead, Vec<Bytes>) {
+    fn empty_read_and_shards(chunk: &[u8]) -> (ShardRead, Vec<Bytes>) {
         let scheme: Scheme = "rs:4+2".parse().unwrap();
         let pieces = Stripe::new(scheme)
             .unwrap()
@@ -315,7 +332,7 @@ mod tests {
         let digests = None;
         let doubted = false;
         let from = vec![None; scheme.width()];
-        let origin = Origin {
+        let origin = ChunkOrigin {
             file: wmall_proto::FileId([0; 32]),
             number: 0,
         };
@@ -327,9 +344,9 @@ mod tests {
                 origin,
                 length,
                 pieces: empty,
-                from,
+                source_disks: from,
                 digests,
-                doubted,
+                distrusts_unknown_digests: doubted,
             },
             pieces,
         )
@@ -338,34 +355,34 @@ mod tests {
     #[test]
     fn data_shards_without_padding_are_the_chunk() {
         let chunk: Vec<u8> = (0..=200).collect();
-        let (mut gathering, pieces) = gathering(&chunk);
+        let (mut shard_read, pieces) = empty_read_and_shards(&chunk);
 
         for (slot, piece) in pieces.iter().enumerate().take(4) {
-            assert_eq!(gathering.plain(), None);
-            gathering.pieces[slot] = Some(vec![piece.slice(..10), piece.slice(10..)]);
+            assert_eq!(shard_read.join_data_shards(), None);
+            shard_read.pieces[slot] = Some(vec![piece.slice(..10), piece.slice(10..)]);
         }
-        assert_eq!(gathering.plain().unwrap().concat(), chunk);
+        assert_eq!(shard_read.join_data_shards().unwrap().concat(), chunk);
 
-        gathering.pieces[2] = Some(vec![pieces[3].clone()]);
-        assert_eq!(gathering.plain(), None, "a wrong piece");
+        shard_read.pieces[2] = Some(vec![pieces[3].clone()]);
+        assert_eq!(shard_read.join_data_shards(), None, "a wrong piece");
     }
 
     #[tokio::test]
-    async fn a_wrong_piece_is_dropped_and_the_rest_makes_the_chunk() {
+    async fn chunk_is_reconstructed_without_corrupt_shard() {
         let chunk: Vec<u8> = (0..=200).collect();
-        let (mut gathering, pieces) = gathering(&chunk);
+        let (mut shard_read, pieces) = empty_read_and_shards(&chunk);
         let digests: Vec<PieceDigest> =
             pieces.iter().map(|p| *blake3::hash(p).as_bytes()).collect();
 
         for slot in [0, 1, 3, 5] {
-            gathering.pieces[slot] = Some(vec![pieces[slot].clone()]);
+            shard_read.pieces[slot] = Some(vec![pieces[slot].clone()]);
         }
-        gathering.pieces[2] = Some(vec![pieces[4].clone()]);
-        assert_eq!(gathering.drop_wrong(&digests), [2]);
-        assert_eq!(gathering.computed().await.unwrap().concat(), chunk);
+        shard_read.pieces[2] = Some(vec![pieces[4].clone()]);
+        assert_eq!(shard_read.drop_corrupt_shards(&digests), [2]);
+        assert_eq!(shard_read.reconstruct().await.unwrap().concat(), chunk);
 
-        gathering.pieces[5] = Some(vec![pieces[4].clone()]);
-        let wrong = gathering.computed().await.unwrap_err();
+        shard_read.pieces[5] = Some(vec![pieces[4].clone()]);
+        let wrong = shard_read.reconstruct().await.unwrap_err();
         assert_eq!(
             wrong.code,
             ErrorCode::Corrupt,

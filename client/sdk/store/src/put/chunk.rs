@@ -13,7 +13,7 @@ use wmall_proto::rpc::{Ack, DataRequest, PutOutcome, PutRequest, Response};
 use wmall_proto::{ChunkId, ErrorCode, PgRow, PoolId, RpcError, Topology, UploadId};
 
 use super::refusals::Refusals;
-use crate::combiner::Joined;
+use crate::combiner::JoinOutcome;
 use crate::map::SlotTarget;
 use crate::queues::{PUT_TIMEOUT, SmallPut};
 use crate::store::{ClientInner, unexpected};
@@ -22,7 +22,7 @@ use crate::store::{ClientInner, unexpected};
 /// counts for at most [`PUT_TIMEOUT`], so that a slow link still allows retries.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 /// Delay between attempts.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The upload of one chunk.
 #[derive(Clone)]
@@ -62,7 +62,7 @@ impl Receipts {
 
 impl ChunkPut {
     /// Adds the receipts that have the expected digest. `digests` is empty for a replicated pool.
-    pub(super) fn accept(
+    pub(super) fn add_receipts(
         &self,
         receipts: &mut Receipts,
         id: ChunkId,
@@ -71,16 +71,16 @@ impl ChunkPut {
     ) {
         for signed in received {
             let slot = signed.receipt.slot;
-            let is_right =
+            let digest_matches =
                 signed.receipt.digest == *digests.get(usize::from(slot)).unwrap_or(&id.0);
-            if !is_right && !digests.is_empty() {
+            if !digest_matches && !digests.is_empty() {
                 self.store.direct_shards.record_mismatch();
             }
 
             // Shard receipts must be signed individually, without batch paths, or a commit of many chunks might not fit in
             // one message.
             let fits = digests.is_empty() || receipts.is_only_chunk || signed.signature.is_single();
-            if is_right && fits {
+            if digest_matches && fits {
                 receipts.slots.insert(slot, signed.into_proof());
             } else {
                 tracing::warn!(
@@ -114,8 +114,8 @@ impl ChunkPut {
             })
             .await
         {
-            Joined::Done(stored) => stored,
-            _single @ Joined::Single { .. } => return Box::pin(self.run(id, bytes)).await,
+            JoinOutcome::Done(stored) => stored,
+            _single @ JoinOutcome::Single { .. } => return Box::pin(self.run(id, bytes)).await,
         };
 
         let (_, digests) = self.encode(&bytes)?;
@@ -124,12 +124,12 @@ impl ChunkPut {
             slots: BTreeMap::new(),
             is_only_chunk: true,
         };
-        self.accept(&mut receipts, id, &digests, stored.outcome.receipts);
+        self.add_receipts(&mut receipts, id, &digests, stored.outcome.receipts);
 
         if self.is_durable(id, &receipts) {
             return Ok(receipts.into_commit(id, bytes.len(), digests));
         }
-        Box::pin(self.complete(id, bytes, digests, receipts)).await
+        Box::pin(self.send_until_durable(id, bytes, digests, receipts)).await
     }
 
     /// Returns whether the receipts are enough, and are for the current version of the replica set.
@@ -137,21 +137,25 @@ impl ChunkPut {
         let topology = self.store.map.topology();
         topology.row_of(self.pool, &id).is_some_and(|(_, row)| {
             row.version == receipts.row_version
-                && self.enough(&topology, row, &receipts.slots.keys().copied().collect())
+                && self.has_enough_receipts(
+                    &topology,
+                    row,
+                    &receipts.slots.keys().copied().collect(),
+                )
         })
     }
 
     /// Sends the chunk to the slots without a receipt, and retries until there are enough receipts.
-    pub(super) async fn complete(
+    pub(super) async fn send_until_durable(
         &self,
         id: ChunkId,
         bytes: Bytes,
         digests: Vec<PieceDigest>,
         mut receipts: Receipts,
     ) -> Result<ChunkCommit, RpcError> {
-        let running = &self.store.running;
+        let running = &self.store.running_clock;
         let begun = running.now();
-        let mut transferring = Duration::ZERO;
+        let mut deadline_extension = Duration::ZERO;
         let mut refusals = Refusals::default();
 
         loop {
@@ -165,34 +169,38 @@ impl ChunkPut {
                 refusals.clear();
             }
 
-            let attempt = running.now();
-            let mut had = AttemptResults {
+            let attempt_start = running.now();
+            let mut results = AttemptResults {
                 receipts: &mut receipts,
                 refusals: &mut refusals,
             };
             let error = match self
-                .attempt(&topology, row, id, &bytes, &digests, &mut had)
+                .attempt(&topology, row, id, &bytes, &digests, &mut results)
                 .await
             {
                 Ok(())
-                    if self.enough(&topology, row, &receipts.slots.keys().copied().collect()) =>
+                    if self.has_enough_receipts(
+                        &topology,
+                        row,
+                        &receipts.slots.keys().copied().collect(),
+                    ) =>
                 {
                     return Ok(receipts.into_commit(id, bytes.len(), digests));
                 }
-                Ok(()) => too_few(row, &receipts.slots),
+                Ok(()) => too_few_receipts(row, &receipts.slots),
                 Err(error) if is_retryable(error.code) => error,
                 Err(error) => return Err(error),
             };
 
             let lacking =
                 (0..row.slots.len() as u8).filter(|slot| !receipts.slots.contains_key(slot));
-            if let Some(verdict) = refusals.verdict(lacking) {
+            if let Some(verdict) = refusals.final_error(lacking) {
                 return Err(verdict);
             }
 
-            transferring += running.since(attempt).saturating_sub(PUT_TIMEOUT);
-            if running.since(begun) + PAUSE >= CHUNK_DEADLINE + transferring {
-                let reason = match running.stopped_since(attempt) {
+            deadline_extension += running.since(attempt_start).saturating_sub(PUT_TIMEOUT);
+            if running.since(begun) + RETRY_DELAY >= CHUNK_DEADLINE + deadline_extension {
+                let reason = match running.suspended_since(attempt_start) {
                     Some(time) => {
                         format!(
                             "this process was suspended for {} s during the upload",
@@ -210,7 +218,7 @@ impl ChunkPut {
                     .hint("`wmall status` shows which data nodes are unresponsive"));
             }
 
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             // The cluster map may have changed, and the leader may have detected unresponsive nodes.
             Box::pin(self.store.refresh_for_retry()).await;
         }
@@ -244,7 +252,7 @@ impl ChunkPut {
         digests: &[PieceDigest],
         AttemptResults { receipts, refusals }: &mut AttemptResults<'_>,
     ) -> Result<(), RpcError> {
-        let mut slots = self.store.map.slots(topology, row);
+        let mut slots = self.store.map.write_targets(topology, row);
         slots.retain(|s| !receipts.slots.contains_key(&s.slot));
         let mut slots = self.store.nearest_first(slots).await;
         // Slots that have rejected the chunk are tried last.
@@ -254,13 +262,14 @@ impl ChunkPut {
         };
 
         // If the responsive slots are too few, include the unresponsive ones.
-        let answer = slots.iter().filter(|s| !s.silent).map(|s| s.slot);
-        let few = !self.enough(
+        let responsive = slots.iter().filter(|s| !s.is_unresponsive).map(|s| s.slot);
+        let too_few_responsive = !self.has_enough_receipts(
             topology,
             row,
-            &answer.chain(receipts.slots.keys().copied()).collect(),
+            &responsive.chain(receipts.slots.keys().copied()).collect(),
         );
-        let wanted = |s: &&SlotTarget| few || self.ack == Ack::All || !s.silent;
+        let wanted =
+            |s: &&SlotTarget| too_few_responsive || self.ack == Ack::All || !s.is_unresponsive;
         let relay = slots[1..].iter().filter(wanted).map(|s| s.slot).collect();
 
         let request = PutRequest {
@@ -275,14 +284,14 @@ impl ChunkPut {
             shard: None,
         };
 
-        let begun = self.store.running.now();
+        let begun = self.store.running_clock.now();
         let sent = self.send(&primary, request, bytes).await;
-        refusals.hear(primary.slot, sent.as_ref().err());
+        refusals.record(primary.slot, sent.as_ref().err());
         let outcome = sent?;
-        self.accept(receipts, id, digests, outcome.receipts);
+        self.add_receipts(receipts, id, digests, outcome.receipts);
 
-        let stopped = self.store.running.stopped_since(begun).is_some();
-        for failure in outcome.failures.iter().filter(|_| !stopped) {
+        let was_suspended = self.store.running_clock.suspended_since(begun).is_some();
+        for failure in outcome.failures.iter().filter(|_| !was_suspended) {
             let node = slots.iter().find(|s| s.slot == failure.slot);
             node.iter()
                 .for_each(|s| self.store.map.avoid(s, failure.error.code));
@@ -297,18 +306,18 @@ impl ChunkPut {
         request: PutRequest,
         bytes: &Bytes,
     ) -> Result<PutOutcome, RpcError> {
-        let begun = self.store.running.now();
+        let begun = self.store.running_clock.now();
         let calling = Box::pin(self.call(to, request, bytes));
         let sent = self
             .store
-            .uploads
+            .upload_windows
             .run(&to.target, bytes.len() as u64, calling)
             .await;
 
         // Do not blame the node if this process was suspended during the call.
         if let Err(error) = &sent
             && error.code != ErrorCode::StaleRow
-            && self.store.running.stopped_since(begun).is_none()
+            && self.store.running_clock.suspended_since(begun).is_none()
         {
             self.store.map.avoid(to, error.code);
         }
@@ -336,7 +345,12 @@ impl ChunkPut {
     }
 
     /// Returns whether these slots' receipts are enough, by the rule that the metadata nodes apply at commit.
-    pub(super) fn enough(&self, topology: &Topology, row: &PgRow, promised: &BTreeSet<u8>) -> bool {
+    pub(super) fn has_enough_receipts(
+        &self,
+        topology: &Topology,
+        row: &PgRow,
+        promised: &BTreeSet<u8>,
+    ) -> bool {
         let Some(table) = topology.pools.get(&self.pool) else {
             return false;
         };
@@ -363,7 +377,7 @@ fn is_retryable(code: ErrorCode) -> bool {
         )
 }
 
-fn too_few(row: &PgRow, receipts: &BTreeMap<u8, ReceiptProof>) -> RpcError {
+fn too_few_receipts(row: &PgRow, receipts: &BTreeMap<u8, ReceiptProof>) -> RpcError {
     let reason = format!(
         "only {} of {} disks returned a receipt",
         receipts.len(),

@@ -23,7 +23,7 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl ChunkPut {
     /// Sends a chunk only to the slots that lack it. Also returns whether nothing had to be sent.
-    pub(super) async fn claim_or_run(
+    pub(super) async fn claim_or_send(
         &self,
         id: ChunkId,
         bytes: Bytes,
@@ -43,9 +43,9 @@ impl ChunkPut {
             receipts.row_version = row.version;
             slots = self
                 .store
-                .nearest_first(self.store.map.slots(&topology, row))
+                .nearest_first(self.store.map.write_targets(&topology, row))
                 .await;
-            slots.retain(|slot| !slot.silent);
+            slots.retain(|slot| !slot.is_unresponsive);
         }
 
         let row_version = receipts.row_version;
@@ -76,9 +76,9 @@ impl ChunkPut {
 
         // Most chunks are new, so ask only the primary first.
         if let Some((primary, others)) = slots.split_first() {
-            self.accept(&mut receipts, id, &digests, claim(primary).await);
+            self.add_receipts(&mut receipts, id, &digests, claim(primary).await);
             if !receipts.slots.is_empty() {
-                self.accept(
+                self.add_receipts(
                     &mut receipts,
                     id,
                     &digests,
@@ -91,7 +91,11 @@ impl ChunkPut {
         if receipts.slots.len() == slots.len() && self.is_durable(id, &receipts) {
             return Ok((receipts.into_commit(id, bytes.len(), digests), true));
         }
-        Ok((self.complete(id, bytes, digests, receipts).await?, false))
+        Ok((
+            self.send_until_durable(id, bytes, digests, receipts)
+                .await?,
+            false,
+        ))
     }
 
     /// Returns whether the chunk is committed. A stale response is fine, because the commit checks the claim. An

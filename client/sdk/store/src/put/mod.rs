@@ -21,7 +21,7 @@ use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::{ErrorCode, RpcError, UploadId};
 
 pub use options::{BeforeCommit, PutOptions, PutSummary};
-use upload::{Put, Upload};
+use upload::{PassOutcome, Upload};
 pub use writer::ObjectWriter;
 
 use crate::error::ClientError;
@@ -80,7 +80,7 @@ impl Client {
         reader: &mut R,
         options: &PutOptions,
     ) -> Result<PutSummary, ClientError> {
-        self.inner.need_map_and_time().await?;
+        self.inner.ensure_map_and_time().await?;
         self.put_all(reader, options, self.new_upload()).await
     }
 
@@ -97,8 +97,8 @@ impl Client {
         upload: UploadId,
     ) -> Result<PutSummary, ClientError> {
         match self.put_once(reader, options, upload, false).await? {
-            Put::Done(summary, _) => Ok(summary),
-            Put::NeedChunks => {
+            PassOutcome::Done(summary, _) => Ok(summary),
+            PassOutcome::NeedChunks => {
                 let reason = "the metadata was restored during the upload, so the uploaded chunks may be lost";
                 Err(RpcError::new(ErrorCode::UploadFenced, reason)
                     .hint("upload the file again")
@@ -142,9 +142,9 @@ impl Client {
         };
         let start = reader.stream_position().await.map_err(failed)?;
 
-        self.inner.need_map_and_time().await?;
+        self.inner.ensure_map_and_time().await?;
         let upload = self.new_upload();
-        if let Put::Done(summary, _) = self.put_once(reader, options, upload, true).await? {
+        if let PassOutcome::Done(summary, _) = self.put_once(reader, options, upload, true).await? {
             return Ok(summary);
         }
 
@@ -164,26 +164,26 @@ impl Client {
         reader: &mut R,
         options: &PutOptions,
         id: UploadId,
-        claims: bool,
-    ) -> Result<Put, ClientError> {
+        may_claim: bool,
+    ) -> Result<PassOutcome, ClientError> {
         let chunk_size = check_chunk_size(options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE))?;
-        let place = match &options.object {
-            Some((bucket, _)) => Some(self.inner.place(bucket).await?),
+        let storage = match &options.object {
+            Some((bucket, _)) => Some(self.inner.bucket_storage(bucket).await?),
             None => None,
         };
-        let pool = match (&place, &options.pool) {
+        let pool = match (&storage, &options.pool) {
             (Some(place), None) if options.scheme.is_none() => place.pool,
             (_, name) => self.inner.pool(name.as_ref(), options.scheme).await?.id,
         };
 
-        let mut upload = Upload::new(self.inner.clone(), (id, pool), options, claims);
+        let mut upload = Upload::new(self.inner.clone(), id, pool, options, may_claim);
         let mut chunker = Chunker::new(chunk_size);
         let failed = |source| ClientError::Local {
             what: "reading the input",
             source,
         };
 
-        if let Some(keys) = place.map(|place| place.keys()).transpose()?.flatten() {
+        if let Some(keys) = storage.map(|place| place.keys()).transpose()?.flatten() {
             let mut sealer = keys.sealer()?;
             let mut buffer = Vec::with_capacity(SEGMENT);
             while reader.read_buf(&mut buffer).await.map_err(failed)? > 0 {

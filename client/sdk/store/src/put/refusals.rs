@@ -14,7 +14,7 @@ pub(crate) struct Refusals(BTreeMap<u8, RpcError>);
 impl Refusals {
     /// Records the result of sending to a slot. Success (`None`) or an inconclusive error clears its
     /// rejection.
-    pub(crate) fn hear(&mut self, slot: u8, error: Option<&RpcError>) {
+    pub(crate) fn record(&mut self, slot: u8, error: Option<&RpcError>) {
         // Only these two errors are not expected to clear on a retry.
         match error.filter(|e| matches!(e.code, ErrorCode::Denied | ErrorCode::DiskFull)) {
             Some(error) => drop(self.0.insert(slot, error.clone())),
@@ -24,18 +24,18 @@ impl Refusals {
 
     /// Returns the error to fail with if all of `slots` have rejected the chunk, and `None` otherwise.
     /// Differing error codes are merged into `TooFewReceipts`.
-    pub(crate) fn verdict(&self, slots: impl Iterator<Item = u8>) -> Option<RpcError> {
-        let mut words = Vec::new();
+    pub(crate) fn final_error(&self, slots: impl Iterator<Item = u8>) -> Option<RpcError> {
+        let mut errors = Vec::new();
         for slot in slots {
-            words.push(self.0.get(&slot)?);
+            errors.push(self.0.get(&slot)?);
         }
 
-        let first = *words.first()?;
-        if words.iter().all(|w| w.code == first.code) {
+        let first = *errors.first()?;
+        if errors.iter().all(|w| w.code == first.code) {
             return Some(first.clone());
         }
 
-        let reasons: Vec<String> = words.iter().map(ToString::to_string).collect();
+        let reasons: Vec<String> = errors.iter().map(ToString::to_string).collect();
         Some(
             RpcError::new(ErrorCode::TooFewReceipts, reasons.join("; "))
                 .hint("check the nodes and disks with `wmall health` and `wmall disk ls`"),
@@ -62,27 +62,28 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_final_when_every_slot_has_refused() {
+    fn refusal_is_final_when_every_slot_has_refused() {
         let denied = error(ErrorCode::Denied);
         let full = error(ErrorCode::DiskFull);
-        let late = error(ErrorCode::Timeout);
+        let timeout = error(ErrorCode::Timeout);
         let mut refusals = Refusals::default();
-        let verdict = |r: &Refusals, slots: &[u8]| r.verdict(slots.iter().copied()).map(|e| e.code);
+        let verdict =
+            |r: &Refusals, slots: &[u8]| r.final_error(slots.iter().copied()).map(|e| e.code);
         assert_eq!(
             verdict(&refusals, &[]),
             None,
             "all slots have promised, and zones are too few"
         );
 
-        refusals.hear(0, Some(&denied));
+        refusals.record(0, Some(&denied));
         assert_eq!(
             verdict(&refusals, &[0, 1, 2]),
             None,
             "one node's clock is no reason to give up"
         );
 
-        refusals.hear(1, Some(&denied));
-        refusals.hear(2, Some(&late));
+        refusals.record(1, Some(&denied));
+        refusals.record(2, Some(&timeout));
         assert_eq!(verdict(&refusals, &[0, 1, 2]), None);
         assert_eq!(
             verdict(&refusals, &[0, 1]),
@@ -90,7 +91,7 @@ mod tests {
             "the third one has promised"
         );
 
-        refusals.hear(2, Some(&full));
+        refusals.record(2, Some(&full));
         assert_eq!(
             verdict(&refusals, &[0, 1, 2]),
             Some(ErrorCode::TooFewReceipts),
@@ -98,7 +99,7 @@ mod tests {
         );
         assert_eq!(verdict(&refusals, &[2]), Some(ErrorCode::DiskFull));
 
-        refusals.hear(1, None);
+        refusals.record(1, None);
         assert_eq!(verdict(&refusals, &[0, 1]), None, "it thinks otherwise now");
 
         refusals.clear();

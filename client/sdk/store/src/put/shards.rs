@@ -33,13 +33,15 @@ impl ChunkPut {
             Ok(receipts) if self.is_durable(id, &receipts) => {
                 Ok(receipts.into_commit(id, bytes.len(), digests))
             }
-            Ok(receipts) => self.complete(id, bytes, digests, receipts).await,
+            Ok(receipts) => self.send_until_durable(id, bytes, digests, receipts).await,
             Err(NotSent::Unsuitable) => {
-                self.complete(id, bytes, digests, Receipts::default()).await
+                self.send_until_durable(id, bytes, digests, Receipts::default())
+                    .await
             }
             Err(NotSent::Corrupt) => {
                 let (_, digests) = self.encode(&bytes)?;
-                self.complete(id, bytes, digests, Receipts::default()).await
+                self.send_until_durable(id, bytes, digests, Receipts::default())
+                    .await
             }
         }
     }
@@ -107,7 +109,9 @@ impl ChunkPut {
                 false => running.join_next().await,
             };
             match next {
-                Some(Ok(Ok(outcome))) => self.accept(&mut receipts, id, digests, outcome.receipts),
+                Some(Ok(Ok(outcome))) => {
+                    self.add_receipts(&mut receipts, id, digests, outcome.receipts)
+                }
                 Some(_) => {}
                 None => break,
             }
@@ -121,9 +125,9 @@ impl ChunkPut {
     /// Returns the slots that get their shards directly, if enough of them are nearby and responsive.
     fn direct_targets(&self, topology: &Topology, row: &PgRow) -> Result<Vec<SlotTarget>, NotSent> {
         let store = &self.store;
-        let mut slots = store.map.slots(topology, row);
-        slots.retain(|slot| !slot.silent);
-        if !self.enough(topology, row, &slots.iter().map(|slot| slot.slot).collect()) {
+        let mut slots = store.map.write_targets(topology, row);
+        slots.retain(|slot| !slot.is_unresponsive);
+        if !self.has_enough_receipts(topology, row, &slots.iter().map(|slot| slot.slot).collect()) {
             return Err(NotSent::Unsuitable);
         }
 

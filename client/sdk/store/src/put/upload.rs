@@ -20,7 +20,7 @@ use wmall_transport::progress::inherit;
 use super::chunk::{ChunkPut, Receipts};
 use super::options::{PutOptions, PutSummary};
 use crate::error::ClientError;
-use crate::seal::{SealKeys, Subject};
+use crate::seal::{BindingSubject, SealKeys};
 use crate::store::{ClientInner, Progress, unexpected};
 
 /// Maximum bytes of chunks in flight.
@@ -39,13 +39,13 @@ pub(super) struct Upload {
     bucket: Option<BucketName>,
     ack: Ack,
     /// Whether chunks that the cluster already stores may be claimed instead of sent.
-    claims: bool,
-    claimed: u64,
+    may_claim: bool,
+    claimed_chunks: u64,
     /// Set when a part was rejected because a claimed chunk has to be sent after all.
-    needed: bool,
+    must_resend: bool,
     /// Limits the bytes in flight, with one permit per byte.
-    room: Arc<Semaphore>,
-    running: JoinSet<Result<Durable, RpcError>>,
+    window: Arc<Semaphore>,
+    running: JoinSet<Result<DurableChunk, RpcError>>,
     /// Durable chunks that are not committed yet, by chunk number.
     done: BTreeMap<usize, ChunkCommit>,
     ids: Vec<ChunkId>,
@@ -65,7 +65,7 @@ pub(super) struct Upload {
 }
 
 /// A chunk that is durable in the cluster.
-struct Durable {
+struct DurableChunk {
     number: usize,
     commit: ChunkCommit,
     /// Whether the cluster already stored the chunk, so that it was not sent.
@@ -73,7 +73,7 @@ struct Durable {
 }
 
 /// The outcome of one pass over the input.
-pub(super) enum Put {
+pub(super) enum PassOutcome {
     Done(PutSummary, VersionOutcome),
     /// Chunks must be sent again: a claimed chunk is missing or not durable enough, or a chunk was sent
     /// before a metadata restore.
@@ -84,9 +84,10 @@ impl Upload {
     /// Creates an upload. Nothing is sent yet.
     pub(super) fn new(
         store: Arc<ClientInner>,
-        (id, pool): (UploadId, PoolId),
+        id: UploadId,
+        pool: PoolId,
         options: &PutOptions,
-        claims: bool,
+        may_claim: bool,
     ) -> Self {
         Self {
             store,
@@ -94,10 +95,10 @@ impl Upload {
             pool,
             bucket: options.object.as_ref().map(|(bucket, _)| bucket.clone()),
             ack: options.ack,
-            claims,
-            claimed: 0,
-            needed: false,
-            room: Arc::new(Semaphore::new(WINDOW_BYTES)),
+            may_claim,
+            claimed_chunks: 0,
+            must_resend: false,
+            window: Arc::new(Semaphore::new(WINDOW_BYTES)),
             running: JoinSet::new(),
             done: BTreeMap::new(),
             ids: Vec::new(),
@@ -115,7 +116,7 @@ impl Upload {
     /// Lowers the limit on the bytes in flight. `bytes` must be at least the chunk size.
     pub(super) fn with_window(self, bytes: usize) -> Self {
         Self {
-            room: Arc::new(Semaphore::new(bytes)),
+            window: Arc::new(Semaphore::new(bytes)),
             ..self
         }
     }
@@ -125,7 +126,7 @@ impl Upload {
         let number = self.ids.len();
         let commit = Receipts::default().into_commit(id, length, Vec::new());
         self.ids.push(id);
-        self.record(Ok(Ok(Durable {
+        self.record(Ok(Ok(DurableChunk {
             number,
             commit,
             claimed: true,
@@ -138,8 +139,12 @@ impl Upload {
         while self.running.len() >= WINDOW_CHUNKS {
             self.join_one().await?;
         }
-        let room = loop {
-            match self.room.clone().try_acquire_many_owned(bytes.len() as u32) {
+        let permit = loop {
+            match self
+                .window
+                .clone()
+                .try_acquire_many_owned(bytes.len() as u32)
+            {
                 Ok(room) => break room,
                 Err(_) => self.join_one().await?,
             }
@@ -149,15 +154,15 @@ impl Upload {
         let id = ChunkId::of(&bytes);
         self.ids.push(id);
 
-        let claim = self.claims && bytes.len() >= MIN_DEDUP_BYTES;
+        let claim = self.may_claim && bytes.len() >= MIN_DEDUP_BYTES;
         let put = self.chunk_put();
         let putting = async move {
-            let _room = room;
+            let _permit = permit;
             let (commit, claimed) = match claim {
-                true => put.claim_or_run(id, bytes).await?,
+                true => put.claim_or_send(id, bytes).await?,
                 false => (put.run(id, bytes).await?, false),
             };
-            Ok(Durable {
+            Ok(DurableChunk {
                 number,
                 commit,
                 claimed,
@@ -183,8 +188,8 @@ impl Upload {
     ) -> Result<(), ClientError> {
         while !bytes.is_empty() {
             let mut room = chunker.room();
-            let (now, rest) = bytes.split_at(room.remaining_mut().min(bytes.len()));
-            room.put_slice(now);
+            let (head, rest) = bytes.split_at(room.remaining_mut().min(bytes.len()));
+            room.put_slice(head);
             bytes = rest;
 
             if let Some(chunk) = chunker.take_full() {
@@ -203,7 +208,7 @@ impl Upload {
         let id = ChunkId::of(&bytes);
         self.ids.push(id);
         let commit = self.chunk_put().run_small(id, bytes).await;
-        self.record(Ok(commit.map(|commit| Durable {
+        self.record(Ok(commit.map(|commit| DurableChunk {
             number: 0,
             commit,
             claimed: false,
@@ -220,8 +225,8 @@ impl Upload {
     }
 
     /// Returns the unused bytes of the window.
-    pub(super) fn room(&self) -> usize {
-        self.room.available_permits()
+    pub(super) fn free_window_bytes(&self) -> usize {
+        self.window.available_permits()
     }
 
     /// Waits until no chunk is in flight.
@@ -241,16 +246,16 @@ impl Upload {
 
     fn record(
         &mut self,
-        joined: Result<Result<Durable, RpcError>, tokio::task::JoinError>,
+        joined: Result<Result<DurableChunk, RpcError>, tokio::task::JoinError>,
     ) -> Result<(), ClientError> {
-        let Durable {
+        let DurableChunk {
             number,
             commit,
             claimed,
         } = joined.map_err(RpcError::internal)??;
 
         self.bytes_done += u64::from(commit.length);
-        self.claimed += u64::from(claimed);
+        self.claimed_chunks += u64::from(claimed);
         if let Some(progress) = &self.progress {
             progress(self.bytes_done);
         }
@@ -276,7 +281,7 @@ impl Upload {
 
             // An earlier part was rejected, so the final commit would fail. Committing more parts is
             // pointless.
-            if self.needed {
+            if self.must_resend {
                 continue;
             }
 
@@ -294,7 +299,7 @@ impl Upload {
             };
             match self.commit(part).await? {
                 Some((outcome, _)) => self.tickets += outcome.tickets,
-                None => self.needed = true,
+                None => self.must_resend = true,
             }
         }
         Ok(())
@@ -306,7 +311,7 @@ impl Upload {
         size: u64,
         chunk_size: u32,
         options: &PutOptions,
-    ) -> Result<Put, ClientError> {
+    ) -> Result<PassOutcome, ClientError> {
         let manifest = Manifest::new(size, chunk_size, self.ids.clone())?;
 
         // All chunk ids are known, so upload the manifest's root block concurrently with the last chunks.
@@ -323,8 +328,8 @@ impl Upload {
 
         self.flush().await?;
         self.commit_full_parts().await?;
-        if self.needed {
-            return Ok(Put::NeedChunks);
+        if self.must_resend {
+            return Ok(PassOutcome::NeedChunks);
         }
 
         let mut chunks: Vec<ChunkCommit> = std::mem::take(&mut self.done).into_values().collect();
@@ -357,15 +362,15 @@ impl Upload {
                 .for_each(|(bucket, _)| self.store.buckets.forget(bucket));
         })?;
         let Some((outcome, version)) = outcome else {
-            return Ok(Put::NeedChunks);
+            return Ok(PassOutcome::NeedChunks);
         };
 
-        Ok(Put::Done(
+        Ok(PassOutcome::Done(
             PutSummary {
                 id: manifest.id(),
                 size: self.content_size.unwrap_or(size),
                 chunks: manifest.chunks().len() as u64,
-                known_chunks: self.claimed,
+                known_chunks: self.claimed_chunks,
                 new: outcome.new_file,
                 tickets: self.tickets + outcome.tickets,
             },
@@ -391,7 +396,7 @@ impl Upload {
             attributes.etag = Attributes::default_etag(file);
         }
         if let Some(keys) = &self.keys {
-            let subject = Subject {
+            let subject = BindingSubject {
                 bucket,
                 name,
                 purpose: *purpose,
@@ -441,7 +446,7 @@ impl Upload {
             Ok(_) => Err(unexpected().into()),
             // A disk was wiped or a replica set changed after the receipt was issued. A seekable reader can
             // start over.
-            Err(error) if self.claims && error.code == ErrorCode::TooFewReceipts => Ok(None),
+            Err(error) if self.may_claim && error.code == ErrorCode::TooFewReceipts => Ok(None),
             Err(error) => Err(error.into()),
         }
     }

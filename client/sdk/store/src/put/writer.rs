@@ -8,11 +8,11 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::versions::{ObjectLock, Properties, VersionOutcome};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
 
-use super::upload::{Put, Upload};
+use super::upload::{PassOutcome, Upload};
 use super::{PutOptions, PutSummary};
-use crate::bucket_cache::Place;
+use crate::bucket_cache::BucketStorage;
 use crate::seal::Sealer;
-use crate::store::needs_versions;
+use crate::store::versions_unsupported;
 use crate::{Client, ClientError};
 
 /// Maximum bytes of chunks in flight. Equals the largest chunk size, so that any chunk fits.
@@ -23,7 +23,7 @@ pub struct ObjectWriter {
     client: Client,
     upload: Upload,
     options: PutOptions,
-    place: Place,
+    storage: BucketStorage,
     sealer: Option<Sealer>,
     chunk_size: u32,
     chunker: Chunker,
@@ -38,12 +38,12 @@ impl Client {
     /// `NotFound` if the bucket does not exist, `BadRequest` if `options` names no object.
     pub async fn writer(&self, options: PutOptions) -> Result<ObjectWriter, ClientError> {
         let unnamed = || RpcError::new(ErrorCode::BadRequest, "a writer needs an object name");
-        self.inner.need_map_and_time().await?;
-        let place = self
+        self.inner.ensure_map_and_time().await?;
+        let storage = self
             .inner
-            .place(&options.object.as_ref().ok_or_else(unnamed)?.0)
+            .bucket_storage(&options.object.as_ref().ok_or_else(unnamed)?.0)
             .await?;
-        self.writer_at(place, options)
+        self.writer_at(storage, options)
     }
 
     /// Like [`Client::writer`], but stores the bytes and the attributes as they are, also in a sealed bucket. Without an
@@ -57,9 +57,9 @@ impl Client {
         options: PutOptions,
         expected: Option<FileId>,
     ) -> Result<ObjectWriter, ClientError> {
-        self.inner.need_map_and_time().await?;
+        self.inner.ensure_map_and_time().await?;
         let pool = match &options.object {
-            Some((bucket, _)) => self.inner.place(bucket).await?.pool,
+            Some((bucket, _)) => self.inner.bucket_storage(bucket).await?.pool,
             None => {
                 self.inner
                     .pool(options.pool.as_ref(), options.scheme)
@@ -83,8 +83,8 @@ impl Client {
         pool: PoolId,
         object: Option<(BucketName, ObjectName)>,
     ) -> Result<ObjectWriter, ClientError> {
-        self.inner.need_map_and_time().await?;
-        self.inner.need_pool(pool).await?;
+        self.inner.ensure_map_and_time().await?;
+        self.inner.ensure_pool(pool).await?;
 
         let options = PutOptions {
             chunk_size: Some(chunk_size),
@@ -102,30 +102,37 @@ impl Client {
         mut options: PutOptions,
         expected: Option<FileId>,
     ) -> Result<ObjectWriter, ClientError> {
-        let own_check = options.before_commit.take();
+        let caller_check = options.before_commit.take();
         options.before_commit = Some(Arc::new(move |id, size| match expected {
             Some(expected) if id != expected => Err(RpcError::new(
                 ErrorCode::Corrupt,
                 format!("the content has the CID {id} instead of {expected}"),
             )
             .into()),
-            _ => own_check.as_ref().map_or(Ok(()), |check| check(id, size)),
+            _ => caller_check
+                .as_ref()
+                .map_or(Ok(()), |check| check(id, size)),
         }));
 
-        self.writer_at(Place { pool, sealed: None }, options)
+        self.writer_at(BucketStorage { pool, sealed: None }, options)
     }
 
-    fn writer_at(&self, place: Place, options: PutOptions) -> Result<ObjectWriter, ClientError> {
+    fn writer_at(
+        &self,
+        storage: BucketStorage,
+        options: PutOptions,
+    ) -> Result<ObjectWriter, ClientError> {
         let chunk_size = wmall_manifest::check_chunk_size(
             options
                 .chunk_size
                 .unwrap_or(wmall_proto::chunk::DEFAULT_CHUNK_SIZE),
         )?;
-        let sealer = place.keys()?.map(|keys| keys.sealer()).transpose()?;
+        let sealer = storage.keys()?.map(|keys| keys.sealer()).transpose()?;
 
         let upload = Upload::new(
             self.inner.clone(),
-            (self.new_upload(), place.pool),
+            self.new_upload(),
+            storage.pool,
             &options,
             false,
         )
@@ -135,7 +142,7 @@ impl Client {
             client: self.clone(),
             upload,
             options,
-            place,
+            storage,
             sealer,
             chunk_size,
             chunker: Chunker::gradual(chunk_size),
@@ -147,7 +154,7 @@ impl Client {
 impl ObjectWriter {
     /// Returns the pool of the object's bucket.
     pub fn pool(&self) -> PoolId {
-        self.place.pool
+        self.storage.pool
     }
 
     /// Returns an estimate of the memory that the writer holds after `bytes` more are written.
@@ -157,7 +164,7 @@ impl ObjectWriter {
         } else {
             0
         };
-        WINDOW_BYTES - self.upload.room() + self.chunker.memory_after(bytes) + sealing
+        WINDOW_BYTES - self.upload.free_window_bytes() + self.chunker.memory_after(bytes) + sealing
     }
 
     /// Waits until the full chunks are stored, which frees their memory.
@@ -197,7 +204,7 @@ impl ObjectWriter {
         is_last: bool,
     ) -> Result<u64, ClientError> {
         let start = self.size;
-        if pool == self.place.pool
+        if pool == self.storage.pool
             && self.sealer.is_none()
             && file.chunk_size() == self.chunk_size
             && start.is_multiple_of(self.chunk_size.into())
@@ -239,16 +246,20 @@ impl ObjectWriter {
         mut properties: Properties,
     ) -> Result<(PutSummary, VersionOutcome), ClientError> {
         if self.client.inner.supports_versions().await? {
-            if let Some(keys) = self.place.keys()?.filter(|_| !properties.parts.is_empty()) {
+            if let Some(keys) = self
+                .storage
+                .keys()?
+                .filter(|_| !properties.parts.is_empty())
+            {
                 properties.parts = keys.seal(&properties.parts)?;
             }
             self.upload.properties = Some(properties.into());
         } else if !properties.tags.is_empty() || properties.lock != ObjectLock::default() {
-            return Err(needs_versions().into());
+            return Err(versions_unsupported().into());
         }
 
         self.upload.annotation = Some((purpose, attributes));
-        self.end().await
+        self.finish_upload().await
     }
 
     /// Commits the object without attributes.
@@ -257,10 +268,10 @@ impl ObjectWriter {
     ///
     /// As [`ObjectWriter::finish`].
     pub async fn commit(self) -> Result<PutSummary, ClientError> {
-        Ok(self.end().await?.0)
+        Ok(self.finish_upload().await?.0)
     }
 
-    async fn end(mut self) -> Result<(PutSummary, VersionOutcome), ClientError> {
+    async fn finish_upload(mut self) -> Result<(PutSummary, VersionOutcome), ClientError> {
         if let Some(sealer) = &mut self.sealer {
             self.upload
                 .append(&mut self.chunker, sealer.finish()?)
@@ -273,14 +284,14 @@ impl ObjectWriter {
             self.upload.send_last(chunk).await?;
         }
 
-        self.upload.keys = self.place.keys()?;
+        self.upload.keys = self.storage.keys()?;
         match self
             .upload
             .finish(self.size, self.chunk_size, &self.options)
             .await?
         {
-            Put::Done(summary, version) => Ok((summary, version)),
-            Put::NeedChunks => {
+            PassOutcome::Done(summary, version) => Ok((summary, version)),
+            PassOutcome::NeedChunks => {
                 let reason = "some chunks of the object were deleted or lost during the upload";
                 Err(RpcError::new(ErrorCode::UploadFenced, reason)
                     .hint("upload the object again")

@@ -7,23 +7,23 @@ use data_encoding::BASE64_NOPAD;
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError, codec};
 
-use super::keys::{ID_BYTES, Key, SealKeys};
+use super::keys::{ID_BYTES, SealKey, SealKeys};
 
 /// Name of the header that holds the binding. It is not a valid HTTP header name, so no gateway
 /// sends or accepts it.
-const HEADER: &str = "wmall binding";
+const BINDING_HEADER: &str = "wmall binding";
 
 /// The object, or the part of a multipart upload, that a binding authenticates.
 #[derive(Clone, Copy)]
-pub(crate) struct Subject<'a> {
+pub(crate) struct BindingSubject<'a> {
     pub(crate) bucket: &'a BucketName,
     pub(crate) name: &'a ObjectName,
     pub(crate) purpose: Purpose,
     pub(crate) file: FileId,
 }
 
-impl Subject<'_> {
-    fn mac(&self, key: &Key, stored: &Attributes) -> blake3::Hash {
+impl BindingSubject<'_> {
+    fn mac(&self, key: &SealKey, stored: &Attributes) -> blake3::Hash {
         let part = match self.purpose {
             Purpose::Part(upload, number) => Some((upload, number)),
             Purpose::Object
@@ -47,9 +47,11 @@ impl SealKeys {
     pub(crate) fn seal_attributes(
         &self,
         mut attributes: Attributes,
-        subject: Option<Subject<'_>>,
+        subject: Option<BindingSubject<'_>>,
     ) -> Result<Attributes, RpcError> {
-        attributes.headers.retain(|(name, _)| name != HEADER);
+        attributes
+            .headers
+            .retain(|(name, _)| name != BINDING_HEADER);
         attributes.etag = BASE64_NOPAD.encode(&self.seal(attributes.etag.as_bytes())?);
         for (_, value) in &mut attributes.headers {
             *value = self.seal(value)?;
@@ -59,7 +61,7 @@ impl SealKeys {
             let mac = subject.mac(self.current()?, &attributes);
             attributes
                 .headers
-                .push((HEADER.into(), self.seal(mac.as_bytes())?));
+                .push((BINDING_HEADER.into(), self.seal(mac.as_bytes())?));
         }
         Ok(attributes)
     }
@@ -69,11 +71,11 @@ impl SealKeys {
     pub(crate) fn open_attributes(
         &self,
         mut attributes: Attributes,
-        subject: Option<Subject<'_>>,
+        subject: Option<BindingSubject<'_>>,
     ) -> Result<Attributes, RpcError> {
         let binding = attributes
             .headers
-            .extract_if(.., |(name, _)| name == HEADER)
+            .extract_if(.., |(name, _)| name == BINDING_HEADER)
             .last();
         let bound_by = binding.zip(subject).and_then(|((_, sealed), subject)| {
             let key = self.find(sealed.get(..ID_BYTES)?).ok()?;
@@ -94,7 +96,7 @@ impl SealKeys {
 
         attributes
             .headers
-            .extend(bound_by.map(|id| (HEADER.into(), id.into())));
+            .extend(bound_by.map(|id| (BINDING_HEADER.into(), id.into())));
         Ok(attributes)
     }
 
@@ -102,7 +104,8 @@ impl SealKeys {
     pub fn for_object(self, attributes: Option<&Attributes>) -> Self {
         // A removed reader still knows earlier keys, so a binding authenticates only content that
         // was sealed with the same key as the binding.
-        let bound = attributes.and_then(|attributes| self.only(attributes.header(HEADER)?).ok());
+        let bound =
+            attributes.and_then(|attributes| self.only(attributes.header(BINDING_HEADER)?).ok());
         bound.unwrap_or_else(|| self.without_binding())
     }
 }
@@ -118,7 +121,7 @@ mod tests {
     fn bound_content_opens_only_under_its_own_name_and_cid() {
         let keys = SealKeys::new([bound_twin(&SECRET), SECRET]);
         let content = keys.seal(b"content").unwrap();
-        let own = Subject {
+        let own = BindingSubject {
             bucket: &"b".parse().unwrap(),
             name: &"a".parse().unwrap(),
             purpose: Purpose::Object,
@@ -127,7 +130,7 @@ mod tests {
         let stored = keys
             .seal_attributes(Attributes::default(), Some(own))
             .unwrap();
-        let opens = |stored: &Attributes, subject: Subject<'_>| {
+        let opens = |stored: &Attributes, subject: BindingSubject<'_>| {
             let opened = keys.open_attributes(stored.clone(), Some(subject)).unwrap();
             keys.clone()
                 .for_object(Some(&opened))
@@ -138,27 +141,27 @@ mod tests {
         assert!(opens(&stored, own));
         assert!(!opens(
             &stored,
-            Subject {
+            BindingSubject {
                 name: &"other".parse().unwrap(),
                 ..own
             }
         ));
         assert!(!opens(
             &stored,
-            Subject {
+            BindingSubject {
                 file: FileId([2; 32]),
                 ..own
             }
         ));
         assert!(!opens(
             &stored,
-            Subject {
+            BindingSubject {
                 purpose: Purpose::Part(wmall_proto::UploadId([0; 16]), 1),
                 ..own
             }
         ));
 
-        for headers in [vec![], vec![(HEADER.into(), vec![]); 2]] {
+        for headers in [vec![], vec![(BINDING_HEADER.into(), vec![]); 2]] {
             assert!(!opens(
                 &Attributes {
                     headers,
@@ -170,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn content_of_0_2_0_needs_no_binding_until_the_keyring_is_strict() {
+    fn unbound_content_opens_until_keyring_is_strict() {
         let content = SealKeys::new([SECRET]).seal(b"content").unwrap();
         let opens = |secrets: &[[u8; 32]]| {
             SealKeys::new(secrets.to_vec())

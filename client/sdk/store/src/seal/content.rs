@@ -13,7 +13,7 @@ use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use bytes::Bytes;
 use wmall_proto::{ErrorCode, RpcError};
 
-use super::keys::{ID_BYTES, Key, KeyId, SealKeys, UNDECRYPTABLE};
+use super::keys::{ID_BYTES, KeyId, SealKey, SealKeys, UNDECRYPTABLE};
 
 /// Stored size of every segment but the last, in bytes. It divides the usual chunk sizes.
 pub const SEGMENT: usize = 64 << 10;
@@ -66,13 +66,13 @@ impl SealKeys {
     ///
     /// `Internal` if there is no key.
     pub fn sealer(&self) -> Result<Sealer, RpcError> {
-        let Key { id, secret, .. } = self.current()?;
+        let SealKey { id, secret, .. } = self.current()?;
         Ok(Sealer {
             id: *id,
             cipher: cipher(secret)?,
             number: 0,
             buffer: Vec::new(),
-            sealed: 0,
+            sealed_len: 0,
         })
     }
 
@@ -104,7 +104,7 @@ impl SealKeys {
     /// As [`Self::sealer`].
     pub fn reader<R: Read>(&self, content: R) -> io::Result<impl Read + use<R>> {
         let sealer = self.sealer().map_err(io::Error::other)?;
-        Ok(Sealing {
+        Ok(SealingReader {
             content: Some(content),
             sealer,
             input: Vec::new(),
@@ -144,21 +144,21 @@ pub struct Sealer {
     /// Encrypted segments, followed by the segment that is being filled.
     buffer: Vec<u8>,
     /// Length in bytes of the encrypted segments at the start of `buffer`.
-    sealed: usize,
+    sealed_len: usize,
 }
 
 impl Sealer {
     /// Continues at a stored offset, which must be a multiple of [`SEGMENT`]. Returns the offset in the content.
     pub fn seek(&mut self, stored: u64) -> u64 {
         self.number = stored / SEGMENT as u64;
-        self.sealed = self.buffer.len();
+        self.sealed_len = self.buffer.len();
         self.number * PAYLOAD as u64
     }
 
     /// Returns how many bytes of content have been added.
     pub(crate) fn content_size(&self) -> u64 {
         self.number * PAYLOAD as u64
-            + (self.buffer.len() - self.sealed).saturating_sub(ID_BYTES) as u64
+            + (self.buffer.len() - self.sealed_len).saturating_sub(ID_BYTES) as u64
     }
 
     /// Adds content, and returns the segments that it completes.
@@ -167,23 +167,23 @@ impl Sealer {
     ///
     /// `Internal` if the cipher fails.
     pub fn push(&mut self, mut content: &[u8]) -> Result<&[u8], RpcError> {
-        self.buffer.drain(..std::mem::take(&mut self.sealed));
+        self.buffer.drain(..std::mem::take(&mut self.sealed_len));
         loop {
-            if self.buffer.len() == self.sealed {
+            if self.buffer.len() == self.sealed_len {
                 self.buffer.extend_from_slice(&self.id);
             }
 
-            let room = ID_BYTES + PAYLOAD - (self.buffer.len() - self.sealed);
-            let Some((now, rest)) = content.split_at_checked(room) else {
+            let room = ID_BYTES + PAYLOAD - (self.buffer.len() - self.sealed_len);
+            let Some((head, rest)) = content.split_at_checked(room) else {
                 break;
             };
-            self.buffer.extend_from_slice(now);
+            self.buffer.extend_from_slice(head);
             self.seal_segment()?;
             content = rest;
         }
 
         self.buffer.extend_from_slice(content);
-        Ok(&self.buffer[..self.sealed])
+        Ok(&self.buffer[..self.sealed_len])
     }
 
     /// Returns the last segment.
@@ -197,7 +197,7 @@ impl Sealer {
     }
 
     fn seal_segment(&mut self) -> Result<(), RpcError> {
-        let content = &mut self.buffer[self.sealed + ID_BYTES..];
+        let content = &mut self.buffer[self.sealed_len + ID_BYTES..];
         let tag = self
             .cipher
             .seal_in_place_separate_tag(nonce(self.number), Aad::empty(), content);
@@ -205,13 +205,13 @@ impl Sealer {
             .extend_from_slice(tag.map_err(RpcError::internal)?.as_ref());
 
         self.number += 1;
-        self.sealed = self.buffer.len();
+        self.sealed_len = self.buffer.len();
         Ok(())
     }
 }
 
 /// A reader that encrypts the bytes of another reader.
-struct Sealing<R> {
+struct SealingReader<R> {
     /// The plaintext source, or `None` once it is exhausted.
     content: Option<R>,
     sealer: Sealer,
@@ -220,7 +220,7 @@ struct Sealing<R> {
     ready: Range<usize>,
 }
 
-impl<R: Read> Read for Sealing<R> {
+impl<R: Read> Read for SealingReader<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.ready.is_empty() {
             let Some(content) = &mut self.content else {
@@ -269,17 +269,17 @@ impl Opener {
         let mut content = Vec::new();
         while !self.stored.is_empty() {
             let length = (self.stored.end - self.stored.start).min(SEGMENT as u64) as usize;
-            let Some((now, rest)) = stored.split_at_checked(length - self.segment.len()) else {
+            let Some((head, rest)) = stored.split_at_checked(length - self.segment.len()) else {
                 self.segment.extend_from_slice(stored);
                 break;
             };
 
             content.reserve(length + rest.len() / SEGMENT * SEGMENT);
             if self.segment.is_empty() {
-                self.open_segment(now, &mut content)?;
+                self.open_segment(head, &mut content)?;
             } else {
                 let mut segment = std::mem::take(&mut self.segment);
-                segment.extend_from_slice(now);
+                segment.extend_from_slice(head);
                 self.open_segment(&segment, &mut content)?;
                 segment.clear();
                 self.segment = segment;
@@ -297,7 +297,7 @@ impl Opener {
             None => self
                 .keys
                 .find(id)
-                .and_then(|Key { id, secret, .. }| Ok((*id, cipher(secret)?)))?,
+                .and_then(|SealKey { id, secret, .. }| Ok((*id, cipher(secret)?)))?,
         };
 
         let number = self.stored.start / SEGMENT as u64;
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rotated_set_opens_old_files_and_the_old_set_opens_no_new_one() {
+    fn new_keys_open_old_files_but_not_vice_versa() {
         let old = SealKeys::new([[1; 32]]);
         let new = SealKeys::new([[1; 32], [2; 32]]);
         assert_eq!(new.open(&old.seal(b"old").unwrap()).unwrap(), &b"old"[..]);
@@ -402,7 +402,7 @@ mod tests {
 
     /// Stored files depend on these bytes.
     #[test]
-    fn the_format_is_stable() {
+    fn format_is_stable() {
         let stored = SealKeys::new([[1; 32]]).seal(b"wmall").unwrap();
         assert_eq!(
             wmall_proto::ids::to_hex(&stored),

@@ -13,16 +13,16 @@ use super::reader::{ReaderId, ReaderKey, decrypt};
 type Unwrapped = Option<Result<format::FileKey, DecryptError>>;
 
 /// An age identity that unwraps each stanza by calling a closure.
-struct Unwrap<F>(F);
+struct ClosureIdentity<F>(F);
 
-impl<F: Fn(&Stanza) -> Unwrapped> Identity for Unwrap<F> {
+impl<F: Fn(&Stanza) -> Unwrapped> Identity for ClosureIdentity<F> {
     fn unwrap_stanza(&self, stanza: &Stanza) -> Unwrapped {
         (self.0)(stanza)
     }
 }
 
 fn each_stanza(file: &[u8], visit: impl Fn(&Stanza)) {
-    let visitor = Unwrap(|stanza: &Stanza| {
+    let visitor = ClosureIdentity(|stanza: &Stanza| {
         visit(stanza);
         None
     });
@@ -32,9 +32,9 @@ fn each_stanza(file: &[u8], visit: impl Fn(&Stanza)) {
 
 /// An age recipient that records the file key and adds no stanza.
 #[derive(Default)]
-struct Capture(Cell<[u8; 16]>);
+struct FileKeyCapture(Cell<[u8; 16]>);
 
-impl age::Recipient for Capture {
+impl age::Recipient for FileKeyCapture {
     fn wrap_file_key(
         &self,
         key: &format::FileKey,
@@ -54,7 +54,7 @@ impl FileKey {
     ///
     /// As [`ReaderId::encrypt`].
     pub fn encrypt(readers: &[ReaderId], content: &[u8]) -> Result<(Vec<u8>, Self), RpcError> {
-        let capture = Capture::default();
+        let capture = FileKeyCapture::default();
         Ok((
             ReaderId::encrypt_with(readers, Some(&capture), content)?,
             Self(capture.0.get()),
@@ -99,7 +99,7 @@ impl FileKey {
     /// Decrypts the file. Returns `None` if it has another key, or is damaged.
     pub fn decrypt(&self, file: &[u8]) -> Option<Vec<u8>> {
         decrypt(
-            &Unwrap(|_: &Stanza| Some(Ok(format::FileKey::new(Box::new(self.0))))),
+            &ClosureIdentity(|_: &Stanza| Some(Ok(format::FileKey::new(Box::new(self.0))))),
             file,
         )
     }

@@ -47,18 +47,19 @@ impl Keyring {
             secrets,
         };
 
-        let signature = signer.signer().sign(&keyring.signed());
+        let signature = signer.signer().sign(&keyring.signing_digest());
         Ok([MAGIC, &encode(&(keyring, signature))].concat())
     }
 
     /// Returns `None` unless `bytes` are a keyring of this bucket with a valid signature.
     pub fn read(bytes: &[u8], bucket: &str) -> Option<Self> {
         let (keyring, signature): (Self, Signature) = decode(bytes.strip_prefix(MAGIC)?).ok()?;
-        (keyring.bucket == bucket && Zip215.check(&keyring.signer, &keyring.signed(), &signature))
-            .then_some(keyring)
+        (keyring.bucket == bucket
+            && Zip215.check(&keyring.signer, &keyring.signing_digest(), &signature))
+        .then_some(keyring)
     }
 
-    fn signed(&self) -> [u8; 32] {
+    fn signing_digest(&self) -> [u8; 32] {
         blake3::derive_key("wmall 2026 keyring v1", &encode(self))
     }
 
@@ -73,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_keyring_is_bound_to_its_bytes_and_its_bucket() {
+    fn keyring_rejects_altered_bytes_and_other_bucket() {
         let reader = ReaderKey::generate();
         let bytes = Keyring::write(
             ("a", 1),

@@ -28,7 +28,7 @@ pub(crate) fn strict_mark(secret: &[u8; 32]) -> [u8; 32] {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Key {
+pub(super) struct SealKey {
     pub(super) id: KeyId,
     pub(super) secret: [u8; 32],
     needs_binding: bool,
@@ -37,7 +37,7 @@ pub(super) struct Key {
 /// The keys of sealed content. The current one encrypts, and all of them decrypt.
 #[derive(Clone)]
 pub struct SealKeys {
-    keys: Arc<[Key]>,
+    keys: Arc<[SealKey]>,
     /// Set if the keys are for an object without a valid binding.
     lacks_binding: bool,
 }
@@ -52,7 +52,7 @@ impl SealKeys {
 
         let mut keys = Vec::from_iter(secrets.iter().map(|secret| {
             let hash = blake3::derive_key("wmall 2026 seal key id v1", secret);
-            Key {
+            SealKey {
                 id: std::array::from_fn(|at| hash[at]),
                 secret: *secret,
                 needs_binding: is_strict,
@@ -98,13 +98,13 @@ impl SealKeys {
         }
     }
 
-    pub(super) fn current(&self) -> Result<&Key, RpcError> {
+    pub(super) fn current(&self) -> Result<&SealKey, RpcError> {
         self.keys
             .last()
             .ok_or_else(|| RpcError::internal("there is no key to seal with"))
     }
 
-    pub(super) fn find(&self, id: &[u8]) -> Result<&Key, RpcError> {
+    pub(super) fn find(&self, id: &[u8]) -> Result<&SealKey, RpcError> {
         let key = self.keys.iter().find(|key| key.id == id).ok_or_else(|| {
             RpcError::new(ErrorCode::Denied, format!("{UNDECRYPTABLE} with any key that this client has"))
                 .hint("check the keyring with `wmall seal show`; `wmall get CID` downloads the stored bytes")

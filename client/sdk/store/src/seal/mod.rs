@@ -8,7 +8,7 @@ mod keyring;
 mod keys;
 mod reader;
 
-pub(crate) use self::binding::Subject;
+pub(crate) use self::binding::BindingSubject;
 pub use self::content::{Opener, SEGMENT, Sealer, content_size, sealed_size};
 pub use self::file_key::FileKey;
 pub use self::keyring::Keyring;

@@ -20,8 +20,8 @@ use wmall_proto::RpcError;
 
 use super::hpke;
 
-const PUBLIC: Hrp = Hrp::parse_unchecked("age");
-const SECRET: Hrp = Hrp::parse_unchecked("age-secret-key-");
+const PUBLIC_KEY_PREFIX: Hrp = Hrp::parse_unchecked("age");
+const SECRET_KEY_PREFIX: Hrp = Hrp::parse_unchecked("age-secret-key-");
 
 fn decode(text: &str, prefix: Hrp) -> Option<[u8; 32]> {
     bech32::decode(text.trim())
@@ -95,7 +95,8 @@ impl ReaderId {
 
 impl fmt::Display for ReaderId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        bech32::encode_lower_to_fmt::<Bech32, _>(f, PUBLIC, &self.0).map_err(|_| fmt::Error)
+        bech32::encode_lower_to_fmt::<Bech32, _>(f, PUBLIC_KEY_PREFIX, &self.0)
+            .map_err(|_| fmt::Error)
     }
 }
 
@@ -103,7 +104,7 @@ impl FromStr for ReaderId {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        decode(text, PUBLIC)
+        decode(text, PUBLIC_KEY_PREFIX)
             .and_then(Self::new)
             .ok_or("not a reader's public key; `wmall seal key` prints one, as age1…")
     }
@@ -143,13 +144,13 @@ impl ReaderKey {
             .split(['\n', '\r'])
             .map(str::trim);
         match Vec::from_iter(lines.filter(|line| !line.is_empty() && !line.starts_with('#')))[..] {
-            [line] => decode(line, SECRET).map(Self),
+            [line] => decode(line, SECRET_KEY_PREFIX).map(Self),
             _ => None,
         }
     }
 
     pub(super) fn identity(&self) -> Option<Identity> {
-        bech32::encode_upper::<Bech32>(SECRET, &self.0)
+        bech32::encode_upper::<Bech32>(SECRET_KEY_PREFIX, &self.0)
             .ok()?
             .parse()
             .ok()

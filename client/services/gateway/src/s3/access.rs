@@ -7,7 +7,7 @@ use super::policy;
 use super::reply::{Reply, check_bucket, configure, reply};
 use super::write::{self, is_public_acl};
 use crate::context::{Call, bucket_name, version_ref};
-use crate::error::{IntoS3, not_configured, recode};
+use crate::error::{IntoS3, not_configured, replace_code};
 
 const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 
@@ -156,12 +156,12 @@ fn grants(call: &Call, is_public: bool) -> Vec<dto::Grant> {
 }
 
 /// Returns the canned ACL that a request specifies, either by name or as the equivalent grants.
-fn canned<'a>(
+fn canned_acl<'a>(
     call: &Call,
     name: Option<&'a str>,
     policy: Option<dto::AccessControlPolicy>,
 ) -> S3Result<&'a str> {
-    let essence = |all: Vec<dto::Grant>| {
+    let normalize = |all: Vec<dto::Grant>| {
         std::collections::BTreeSet::from_iter(all.into_iter().map(|grant| {
             (
                 grant.grantee.map(|to| (to.id, to.uri)),
@@ -172,11 +172,11 @@ fn canned<'a>(
 
     match (
         name,
-        policy.map(|policy| essence(policy.grants.unwrap_or_default())),
+        policy.map(|policy| normalize(policy.grants.unwrap_or_default())),
     ) {
         (Some(name), None) => Ok(name),
-        (None, Some(given)) if given == essence(grants(call, false)) => Ok("private"),
-        (None, Some(given)) if given == essence(grants(call, true)) => Ok("public-read"),
+        (None, Some(given)) if given == normalize(grants(call, false)) => Ok("private"),
+        (None, Some(given)) if given == normalize(grants(call, true)) => Ok("public-read"),
         (None, Some(_)) => Err(s3_error!(
             NotImplemented,
             "only the grants of private and public-read are supported; use a bucket policy"
@@ -206,7 +206,7 @@ pub(super) async fn put_bucket_acl(
     request: S3Request<dto::PutBucketAclInput>,
 ) -> Reply<dto::PutBucketAclOutput> {
     let input = request.input;
-    let is_public = is_public_acl(canned(
+    let is_public = is_public_acl(canned_acl(
         call,
         input.acl.as_ref().map(|acl| acl.as_str()),
         input.access_control_policy,
@@ -253,7 +253,7 @@ pub(super) async fn put_object_acl(
     let version = version_ref(&input.bucket, &input.key, input.version_id.as_deref())?;
     call.version(&version, false).await?;
 
-    let acl = canned(
+    let acl = canned_acl(
         call,
         input.acl.as_ref().map(|acl| acl.as_str()),
         input.access_control_policy,
@@ -264,7 +264,7 @@ pub(super) async fn put_object_acl(
     // s3cmd copies an ACL along with its object, and tolerates only 501.
     let checked = write::admit(call, &place, Some(acl)).await;
     checked.map_err(|error| {
-        recode(
+        replace_code(
             error,
             S3ErrorCode::AccessDenied,
             S3ErrorCode::NotImplemented,

@@ -59,7 +59,7 @@ pub(super) async fn create_bucket(
             .create_bucket(name.clone(), None, BucketRules::default())
             .await
             .s3()?;
-        if let Err(error) = set_up(call, &name, is_public, is_locking).await {
+        if let Err(error) = configure_new_bucket(call, &name, is_public, is_locking).await {
             // A retry must not find a bucket that lacks its settings.
             let _ = call.client().remove_bucket(name, false).await;
             return Err(error);
@@ -76,7 +76,12 @@ pub(super) async fn create_bucket(
     }))
 }
 
-async fn set_up(call: &Call, name: &BucketName, is_public: bool, is_locking: bool) -> S3Result {
+async fn configure_new_bucket(
+    call: &Call,
+    name: &BucketName,
+    is_public: bool,
+    is_locking: bool,
+) -> S3Result {
     if is_locking {
         for step in [Versioning::Enabled, Versioning::Locking(None)] {
             call.client()
@@ -129,7 +134,7 @@ pub(super) async fn get_bucket_location(
 }
 
 /// Returns the buckets on which the caller has a scope, sorted by name.
-async fn visible(call: &Call) -> S3Result<Vec<Bucket>> {
+async fn visible_buckets(call: &Call) -> S3Result<Vec<Bucket>> {
     let session = call
         .session
         .get()
@@ -167,7 +172,7 @@ pub(super) async fn list_buckets(
     } = request.input;
     let limit = max_buckets.unwrap_or(10_000).clamp(1, 10_000) as usize;
 
-    let mut buckets = visible(call).await?;
+    let mut buckets = visible_buckets(call).await?;
     buckets.retain(|b| {
         b.name
             .as_str()

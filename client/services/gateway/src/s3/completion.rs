@@ -12,12 +12,12 @@ use wmall_proto::attributes::{Attributes, Multipart, Part, Purpose};
 use wmall_proto::ids::{parse_hex, to_hex};
 use wmall_proto::versions::{VersionOutcome, VersionRef};
 
-use super::multipart::{KIND, Upload, algorithm_of, with_checksum};
+use super::multipart::{CHECKSUM_TYPE_HEADER, Upload, algorithm_of, with_checksum};
 use super::write;
 use crate::conditions::header;
 use crate::content::SourceFile;
 use crate::context::Call;
-use crate::digests::{self, PREFIX};
+use crate::digests::{self, CHECKSUM_PREFIX};
 use crate::error::IntoS3;
 use crate::{attributes, properties};
 
@@ -60,7 +60,7 @@ async fn chosen_parts(
             &listed.checksum_sha1,
             &listed.checksum_sha256,
         ];
-        let fits = |part: &Part| {
+        let matches_request = |part: &Part| {
             let sum = attributes::checksum(&part.attributes).map(|(_, sum)| sum);
             listed
                 .e_tag
@@ -70,12 +70,14 @@ async fn chosen_parts(
                     .into_iter()
                     .all(|given| given.is_none() || *given == sum)
         };
-        all.remove(&(number as u32)).filter(fits).ok_or_else(|| {
-            s3_error!(
-                InvalidPart,
-                "part {number} is missing, or has another ETag or checksum"
-            )
-        })
+        all.remove(&(number as u32))
+            .filter(matches_request)
+            .ok_or_else(|| {
+                s3_error!(
+                    InvalidPart,
+                    "part {number} is missing, or has another ETag or checksum"
+                )
+            })
     };
     let parts: Vec<Part> = listed.iter().map(choose).collect::<S3Result<_>>()?;
 
@@ -105,7 +107,7 @@ async fn assemble(
     let (mut stored, parts) = chosen_parts(call, upload, listed).await?;
 
     let algorithm = algorithm_of(&stored)?;
-    let full = attributes::get(&stored, KIND).as_deref() == Some("FULL_OBJECT");
+    let full = attributes::get(&stored, CHECKSUM_TYPE_HEADER).as_deref() == Some("FULL_OBJECT");
     let part_sum = |part: &Part| {
         Some((
             BASE64
@@ -125,10 +127,11 @@ async fn assemble(
                 *own == name && (sum == given || sum.split('-').next() == Some(given))
             })
         };
-        if header(headers, &format!("{PREFIX}{name}")).is_some_and(|given| !agrees(given)) {
+        if header(headers, &format!("{CHECKSUM_PREFIX}{name}")).is_some_and(|given| !agrees(given))
+        {
             return Err(s3_error!(
                 BadDigest,
-                "the object does not match {PREFIX}{name}"
+                "the object does not match {CHECKSUM_PREFIX}{name}"
             ));
         }
     }
@@ -141,12 +144,14 @@ async fn assemble(
         ));
     }
 
-    stored.headers.retain(|(name, _)| !name.starts_with(PREFIX));
+    stored
+        .headers
+        .retain(|(name, _)| !name.starts_with(CHECKSUM_PREFIX));
     let mut initial = http::HeaderMap::new();
     stored
         .headers
         .extract_if(.., |(name, _)| properties::HEADERS.contains(&name.as_str()))
-        .for_each(|(name, value)| attributes::set(&mut initial, &name, value));
+        .for_each(|(name, value)| attributes::append_header(&mut initial, &name, value));
     let mut properties = properties::from_request(&initial)?;
     properties.parts = crate::parts::encode(&parts, &sums.unwrap_or_default());
 
@@ -176,7 +181,7 @@ async fn assemble(
     // A part is in the bucket's pool, even if its file was first stored in another.
     let pool = call.client().bucket(upload.to.0.clone()).await.s3()?.pool;
 
-    call.is_long.notify_one();
+    call.long_operation_started.notify_one();
     let fetch = async |part: Part| {
         let multipart = Multipart {
             name: upload.to.1.clone(),
@@ -270,7 +275,7 @@ pub(super) async fn complete_multipart_upload(
         bucket: Some(input.bucket),
         key: Some(input.key),
         e_tag: Some(ETag::Strong(etag)),
-        checksum_type: attributes::get(&stored, KIND).map(Into::into),
+        checksum_type: attributes::get(&stored, CHECKSUM_TYPE_HEADER).map(Into::into),
         ..Default::default()
     };
     Ok(S3Response::with_headers(

@@ -8,10 +8,10 @@ use wmall_proto::rpc::Condition;
 use wmall_proto::versions::{FoundVersion, VersionChange, VersionOutcome, VersionRef};
 
 use super::reply::{Reply, check_bucket, reply};
-use super::write::{self, bypasses};
+use super::write::{self, bypasses_governance};
 use crate::attributes::etag_of;
-use crate::conditions::{Validators, header};
-use crate::context::{Call, place, version_ref};
+use crate::conditions::{HttpValidators, header};
+use crate::context::{Call, parse_bucket_and_key, version_ref};
 use crate::error::IntoS3;
 use crate::properties::millis;
 
@@ -24,11 +24,14 @@ const CONCURRENT_DELETIONS: usize = 128;
 async fn condition(
     call: &Call,
     version: &VersionRef,
-    asked: &dto::ObjectIdentifier,
+    target: &dto::ObjectIdentifier,
 ) -> S3Result<Condition> {
-    let etags = asked.e_tag.as_ref().map(ETag::value);
-    let seconds = asked.last_modified_time.clone().map(|at| millis(at) / 1000);
-    if (etags, seconds, asked.size) == (None, None, None) {
+    let etags = target.e_tag.as_ref().map(ETag::value);
+    let seconds = target
+        .last_modified_time
+        .clone()
+        .map(|at| millis(at) / 1000);
+    if (etags, seconds, target.size) == (None, None, None) {
         return Ok(Condition::None);
     }
 
@@ -39,19 +42,19 @@ async fn condition(
         )
     };
     let FoundVersion::Object(object, _) = call.client().version(version, false).await.s3()? else {
-        return ((etags, seconds, asked.size) == (Some("*"), None, None))
+        return ((etags, seconds, target.size) == (Some("*"), None, None))
             .then_some(Condition::Absent)
             .ok_or_else(failed);
     };
 
     let record = &object.record;
-    let current = Validators {
+    let current = HttpValidators {
         etag: &etag_of(object.attributes.as_ref(), record.file),
         modified_ms: 0,
     };
     let holds = etags.is_none_or(|list| current.matches(list, false))
         && seconds.is_none_or(|seconds| seconds == record.modified_ms / 1000)
-        && asked.size.is_none_or(|size| size == record.size as i64);
+        && target.size.is_none_or(|size| size == record.size as i64);
     holds
         .then_some(Condition::Match(record.file))
         .ok_or_else(failed)
@@ -61,13 +64,13 @@ async fn condition(
 async fn delete(
     call: &Call,
     bucket: &str,
-    asked: &dto::ObjectIdentifier,
+    target: &dto::ObjectIdentifier,
     required: Condition,
     bypass: Option<bool>,
 ) -> S3Result<VersionOutcome> {
-    let version = version_ref(bucket, &asked.key, asked.version_id.as_deref())?;
+    let version = version_ref(bucket, &target.key, target.version_id.as_deref())?;
     let deleting = async {
-        let own = condition(call, &version, asked).await?;
+        let own = condition(call, &version, target).await?;
         let condition = if required == Condition::None {
             own
         } else {
@@ -82,7 +85,8 @@ async fn delete(
             // Bypass the lock only when needed: some clients always send the bypass header, and
             // only a real bypass belongs in the audit log.
             Err(error)
-                if error.code() == ErrorCode::Locked && bypasses(call, &version.bucket, bypass) =>
+                if error.code() == ErrorCode::Locked
+                    && bypasses_governance(call, &version.bucket, bypass) =>
             {
                 attempt(true).await.s3()
             }
@@ -105,10 +109,17 @@ pub(super) async fn delete_object(
 ) -> Reply<dto::DeleteObjectOutput> {
     let S3Request { input, headers, .. } = request;
     let required = match headers.contains_key("if-none-match") {
-        true => write::condition(call, &place(&input.bucket, &input.key)?, &headers).await?,
+        true => {
+            write::condition(
+                call,
+                &parse_bucket_and_key(&input.bucket, &input.key)?,
+                &headers,
+            )
+            .await?
+        }
         false => Condition::None,
     };
-    let asked = dto::ObjectIdentifier {
+    let target = dto::ObjectIdentifier {
         e_tag: header(&headers, "if-match").map(|list| ETag::Strong(list.into())),
         key: input.key,
         last_modified_time: input.if_match_last_modified_time,
@@ -119,7 +130,7 @@ pub(super) async fn delete_object(
     let outcome = delete(
         call,
         &input.bucket,
-        &asked,
+        &target,
         required,
         input.bypass_governance_retention,
     )
@@ -150,7 +161,7 @@ pub(super) async fn delete_objects(
     }
     check_bucket(call, &bucket).await?;
 
-    call.is_long.notify_one();
+    call.long_operation_started.notify_one();
     let deletions = Vec::from_iter(
         list.objects
             .iter()

@@ -14,11 +14,11 @@ use s3s::{Body, S3Error, S3Result, dto, s3_error};
 use wmall_proto::attributes::Purpose;
 use wmall_proto::versions::MAX_TAGS;
 
-use super::intake::{Intake, MAX_PUT_BYTES};
+use super::intake::{BodyWriter, MAX_PUT_BYTES};
 use super::write;
-use crate::attributes::{self, CONTENT_HEADERS, set};
+use crate::attributes::{self, CONTENT_HEADERS, append_header};
 use crate::conditions::header;
-use crate::context::{Call, place};
+use crate::context::{Call, parse_bucket_and_key};
 use crate::digests::Digests;
 use crate::error::IntoS3;
 use crate::presign::encode_component;
@@ -31,8 +31,9 @@ const FIELDS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 /// How much of the file the parser may have read with the fields.
 const READ_AHEAD_BYTES: u64 = 192 << 10;
 /// Fields that the policy need not mention.
-const EXEMPT: &str = "awsaccesskeyid policy signature x-amz-checksum-* x-amz-signature x-ignore-*";
-const SIGNING: &str = "x-amz-algorithm x-amz-credential x-amz-signature";
+const POLICY_EXEMPT_FIELDS: &str =
+    "awsaccesskeyid policy signature x-amz-checksum-* x-amz-signature x-ignore-*";
+const SIGNATURE_FIELDS: &str = "x-amz-algorithm x-amz-credential x-amz-signature";
 
 pub(crate) fn is_form(head: &Parts) -> bool {
     let is_multipart = |value: &http::HeaderValue| {
@@ -58,9 +59,9 @@ fn malformed(error: multer::Error) -> S3Error {
 
 /// The fields before the file, with names in lower case.
 #[derive(Default)]
-struct Fields(BTreeMap<String, String>);
+struct FormFields(BTreeMap<String, String>);
 
-impl Fields {
+impl FormFields {
     fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
@@ -133,8 +134,11 @@ impl Fields {
         }
 
         let mut sizes = 0..=MAX_PUT_BYTES;
-        let mut unchecked =
-            Vec::from_iter(self.0.keys().filter(|name| !accepted::has(EXEMPT, name)));
+        let mut unchecked = Vec::from_iter(
+            self.0
+                .keys()
+                .filter(|name| !accepted::is_listed_in(POLICY_EXEMPT_FIELDS, name)),
+        );
         for condition in &policy.conditions {
             let (field, holds) = match condition {
                 PostPolicyCondition::Eq { field, value } => {
@@ -180,14 +184,14 @@ impl Fields {
         for (name, value) in self
             .0
             .iter()
-            .filter(|(name, _)| !accepted::has(SIGNING, name))
+            .filter(|(name, _)| !accepted::is_listed_in(SIGNATURE_FIELDS, name))
         {
             let name = if name == "acl" { "x-amz-acl" } else { name };
             if name.starts_with("x-amz-")
                 || name == "content-md5"
                 || CONTENT_HEADERS.contains(&name)
             {
-                set(&mut headers, name, value);
+                append_header(&mut headers, name, value);
                 if !headers.contains_key(name) {
                     return Err(s3_error!(
                         InvalidArgument,
@@ -228,8 +232,8 @@ impl Fields {
                 )
             });
 
-        set(&mut headers, "etag", etag);
-        set(
+        append_header(&mut headers, "etag", etag);
+        append_header(
             &mut headers,
             "location",
             redirect.as_deref().unwrap_or(location),
@@ -247,7 +251,7 @@ impl Fields {
                     })
                 })?
                 .into();
-                set(&mut headers, "content-type", "application/xml");
+                append_header(&mut headers, "content-type", "application/xml");
                 StatusCode::CREATED
             }
             _ => StatusCode::NO_CONTENT,
@@ -261,8 +265,8 @@ impl Fields {
 /// Reads a form up to the start of its file.
 async fn read_fields<'r>(
     form: &mut multer::Multipart<'r>,
-) -> S3Result<(Fields, multer::Field<'r>)> {
-    let mut fields = Fields::default();
+) -> S3Result<(FormFields, multer::Field<'r>)> {
+    let mut fields = FormFields::default();
     loop {
         let field = form
             .next_field()
@@ -287,7 +291,10 @@ async fn read_fields<'r>(
 }
 
 pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Response<Body>> {
-    let (bucket, key) = call.gateway.hosts.place(&head.headers, head.uri.path());
+    let (bucket, key) = call
+        .gateway
+        .hosts
+        .bucket_and_key(&head.headers, head.uri.path());
     if key.is_some_and(|key| !key.is_empty()) {
         return Err(s3_error!(
             MethodNotAllowed,
@@ -332,7 +339,7 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
         .and_then(|path| path.rsplit(['/', '\\']).next())
         .unwrap_or_default();
     let key = fields.require("key")?.replacen("${filename}", file_name, 4);
-    let to = place(&bucket, &key)?;
+    let to = parse_bucket_and_key(&bucket, &key)?;
     fields.0.extend([
         ("key".into(), key.clone()),
         ("bucket".into(), bucket.clone()),
@@ -352,7 +359,7 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
 
     let options = write::options(&to, Default::default());
     let length = header(&head.headers, "content-length").and_then(|length| length.parse().ok());
-    let mut intake = Intake::new(
+    let mut intake = BodyWriter::new(
         call,
         options,
         Digests::new(&headers, None)?,

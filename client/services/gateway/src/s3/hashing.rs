@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use s3s::{S3Result, s3_error};
 
 use crate::digests::Digests;
-use crate::memory::{Lease, Share};
+use crate::memory::{Lease, MemoryShare};
 
 /// Bytes that one job hashes.
 const JOB_BYTES: usize = 512 << 10;
@@ -16,7 +16,7 @@ const JOB_BYTES: usize = 512 << 10;
 /// receive buffer in memory.
 const MIN_PART_BYTES: usize = 16 << 10;
 /// Memory for the receive buffers of the running job and of the next job.
-const MEMORY: u64 = 8 * JOB_BYTES as u64;
+const LEASE_BYTES: u64 = 8 * JOB_BYTES as u64;
 
 pub(super) struct BodyHasher {
     /// `None` while the running job owns the digests.
@@ -47,12 +47,12 @@ impl BodyHasher {
         }
     }
 
-    pub(super) async fn update(&mut self, part: &Bytes, memory: &Arc<Share>) -> S3Result {
+    pub(super) async fn update(&mut self, part: &Bytes, memory: &Arc<MemoryShare>) -> S3Result {
         self.received += part.len();
         self.waiting_bytes += part.len().max(MIN_PART_BYTES);
         self.waiting.push(part.clone());
         if self.lease.is_none() && self.received > JOB_BYTES {
-            self.lease = memory.spare(MEMORY);
+            self.lease = memory.try_take_spare(LEASE_BYTES);
         }
 
         if self.lease.is_none() {

@@ -27,19 +27,19 @@ pub(super) const MAX_PUT_BYTES: u64 = 5 << 30;
 /// Memory with which any upload can finish: a chunk in flight, the next one, and the buffers of encryption.
 const ASSURED_BYTES: u64 = 2 * DEFAULT_CHUNK_SIZE as u64 + (512 << 10);
 
-pub(super) struct Intake<'a> {
+pub(super) struct BodyWriter<'a> {
     pub(super) writer: ObjectWriter,
     pub(super) received: u64,
     caller: &'a Caller,
     hasher: BodyHasher,
     lease: Lease,
     /// The memory with which this upload can finish.
-    enough: u64,
+    assured_bytes: u64,
     /// Whether the lease is guaranteed to hold that much memory.
     is_assured: bool,
 }
 
-impl<'a> Intake<'a> {
+impl<'a> BodyWriter<'a> {
     /// Starts an upload of at most `length` bytes.
     pub(super) async fn new(
         call: &'a Call,
@@ -59,7 +59,7 @@ impl<'a> Intake<'a> {
             caller,
             hasher: BodyHasher::new(digests),
             lease,
-            enough,
+            assured_bytes: enough,
             is_assured: false,
         })
     }
@@ -69,14 +69,18 @@ impl<'a> Intake<'a> {
 
         let needed = self.writer.memory_after(bytes.len()) as u64;
         if !self.lease.resize(if self.is_assured {
-            needed.max(self.enough)
+            needed.max(self.assured_bytes)
         } else {
             needed
         }) {
             self.hasher.release_memory().await?;
             self.writer.flush().await.s3()?;
             if !self.is_assured {
-                self.lease = self.caller.memory.take(self.enough, RESUME_WAIT).await?;
+                self.lease = self
+                    .caller
+                    .memory
+                    .take(self.assured_bytes, RESUME_WAIT)
+                    .await?;
                 self.is_assured = true;
             }
         }
@@ -103,10 +107,12 @@ impl<'a> Intake<'a> {
 pub(super) async fn receive<'a>(
     call: &'a Call,
     options: PutOptions,
-    (headers, body, trailers): (&HeaderMap, Option<StreamingBlob>, Option<TrailingHeaders>),
+    headers: &HeaderMap,
+    body: Option<StreamingBlob>,
+    trailers: Option<TrailingHeaders>,
     algorithm: Option<&'static str>,
     stored: &mut Attributes,
-) -> S3Result<Intake<'a>> {
+) -> S3Result<BodyWriter<'a>> {
     let name = if is_chunked(headers) {
         "x-amz-decoded-content-length"
     } else {
@@ -122,7 +128,8 @@ pub(super) async fn receive<'a>(
         ));
     }
 
-    let mut intake = Intake::new(call, options, Digests::new(headers, algorithm)?, length).await?;
+    let mut intake =
+        BodyWriter::new(call, options, Digests::new(headers, algorithm)?, length).await?;
     let mut body = body.unwrap_or_else(|| s3s::Body::empty().into());
     while intake.received <= length
         && let Some(bytes) = body.next().await

@@ -11,7 +11,7 @@ use wmall_proto::versions::{KEPT_MS, MAX_TAGS};
 use super::reply::{Reply, configure, reply};
 use crate::attributes::time;
 use crate::context::{Call, bucket_name};
-use crate::error::{IntoS3, not_configured, recode};
+use crate::error::{IntoS3, not_configured, replace_code};
 use crate::properties::{self, DAY_MS, pool_of, storage_class};
 use crate::xml;
 
@@ -33,7 +33,7 @@ fn default_minimum(rules: &[LifecycleRule]) -> Option<dto::TransitionDefaultMini
     (!rules.iter().any(moves_any_size)).then(|| DEFAULT_MINIMUM.to_string().into())
 }
 
-fn count(number: impl Into<i64>) -> S3Result<u64> {
+fn non_negative(number: impl Into<i64>) -> S3Result<u64> {
     u64::try_from(number.into()).map_err(|_| {
         s3_error!(
             InvalidArgument,
@@ -71,8 +71,8 @@ fn parse_filter(rule: &dto::LifecycleRule) -> S3Result<(String, RuleFilter)> {
     let filter = RuleFilter {
         is_disabled: rule.status.as_str() == "Disabled",
         tags: properties::tags(all.tags.unwrap_or_default(), MAX_TAGS)?,
-        larger_than: all.object_size_greater_than.map(count).transpose()?,
-        smaller_than: all.object_size_less_than.map(count).transpose()?,
+        larger_than: all.object_size_greater_than.map(non_negative).transpose()?,
+        smaller_than: all.object_size_less_than.map(non_negative).transpose()?,
         has_bare_prefix: rule.prefix.is_some(),
         ..RuleFilter::default()
     };
@@ -107,7 +107,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
 
         let objects = Selection {
             prefix: prefix.clone(),
-            older_than_ms: count(days.unwrap_or(0))? * DAY_MS,
+            older_than_ms: non_negative(days.unwrap_or(0))? * DAY_MS,
         };
         rules.push(LifecycleRule {
             id: id.into(),
@@ -131,7 +131,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
         })
     };
     let noncurrent = |keep: Option<i32>| {
-        count(keep.unwrap_or(0)).map(|keep| RuleVersions::Noncurrent { keep: keep as u32 })
+        non_negative(keep.unwrap_or(0)).map(|keep| RuleVersions::Noncurrent { keep: keep as u32 })
     };
 
     let expiration = rule.expiration.unwrap_or_default();
@@ -330,7 +330,10 @@ fn show_rule(actions: &[LifecycleRule], written: &[dto::LifecycleRule]) -> dto::
 /// Returns the `stored` rule if the client has sent it back unchanged, and otherwise `sent`. S3
 /// cannot express every detail of a rule made on the command line, and an S3 client adds one rule
 /// by writing back all of them.
-fn unless_unchanged(sent: Vec<LifecycleRule>, stored: &[LifecycleRule]) -> Vec<LifecycleRule> {
+fn keep_stored_if_unchanged(
+    sent: Vec<LifecycleRule>,
+    stored: &[LifecycleRule],
+) -> Vec<LifecycleRule> {
     let mut by_id = stored.chunk_by(|a, b| a.id == b.id);
     let is_same = |actions: &&[LifecycleRule]| {
         parse_rule(&actions[0].id, render_rule(actions)).is_ok_and(|shown| shown == sent)
@@ -381,7 +384,10 @@ pub(super) async fn put_bucket_lifecycle_configuration(
         if !ids.insert(id.clone()) {
             return Err(s3_error!(InvalidArgument, "two rules have the id {id:?}"));
         }
-        rules.extend(unless_unchanged(parse_rule(&id, rule.clone())?, &before));
+        rules.extend(keep_stored_if_unchanged(
+            parse_rule(&id, rule.clone())?,
+            &before,
+        ));
     }
 
     if let Some(minimum) = input.transition_default_minimum_object_size {
@@ -400,7 +406,7 @@ pub(super) async fn put_bucket_lifecycle_configuration(
     let stored = configure::<()>(call, &input.bucket, Setting::Lifecycle(rules)).await;
     // Apart from the bucket, only a pool can be missing.
     stored.map_err(|error| {
-        recode(
+        replace_code(
             error,
             S3ErrorCode::NoSuchKey,
             S3ErrorCode::InvalidStorageClass,

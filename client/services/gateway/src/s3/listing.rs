@@ -18,7 +18,7 @@ use crate::xml;
 const MAX_KEYS: i32 = 1000;
 
 /// The parameters that all listings have.
-struct Listing {
+struct ListingParams {
     prefix: String,
     delimiter: String,
     limit: i32,
@@ -29,7 +29,7 @@ struct Listing {
 }
 
 #[derive(Default)]
-struct Page {
+struct ListingPage {
     versions: Vec<dto::ObjectVersion>,
     /// The XML of a listing with history. Clients rely on the order of its versions and markers.
     history: String,
@@ -70,7 +70,7 @@ fn cursor(marker: &str) -> Option<ObjectName> {
     .ok()
 }
 
-impl Listing {
+impl ListingParams {
     fn new(
         prefix: Option<String>,
         delimiter: Option<String>,
@@ -96,7 +96,7 @@ impl Listing {
         })
     }
 
-    fn show(&self, name: &str) -> String {
+    fn encode_name(&self, name: &str) -> String {
         if self.url_encoded {
             encode_path(name)
         } else {
@@ -104,11 +104,11 @@ impl Listing {
         }
     }
 
-    fn shown_delimiter(&self) -> Option<String> {
-        (!self.delimiter.is_empty()).then(|| self.show(&self.delimiter))
+    fn encoded_delimiter(&self) -> Option<String> {
+        (!self.delimiter.is_empty()).then(|| self.encode_name(&self.delimiter))
     }
 
-    async fn page(&self, call: &Call, bucket: &str, marker: &str) -> S3Result<Page> {
+    async fn page(&self, call: &Call, bucket: &str, marker: &str) -> S3Result<ListingPage> {
         let listing = VersionListing {
             bucket: bucket_name(bucket)?,
             prefix: self.prefix.clone(),
@@ -122,10 +122,10 @@ impl Listing {
         entries.truncate(self.limit as usize);
 
         let last = entries.last().filter(|_| more);
-        let mut page = Page {
+        let mut page = ListingPage {
             next: last.map(|last| last.name.to_string()),
             next_version: last.map(|last| last.version.to_string()),
-            ..Page::default()
+            ..ListingPage::default()
         };
 
         for VersionEntry {
@@ -137,7 +137,7 @@ impl Listing {
             .into_iter()
             .filter(|entry| entry.name.as_str() >= marker)
         {
-            let key = Some(self.show(name.as_str()));
+            let key = Some(self.encode_name(name.as_str()));
             let version_id = Some(version.to_string());
             let is_latest = Some(is_latest);
             let owner = self.owner.clone();
@@ -189,13 +189,13 @@ pub(super) async fn list_objects(
     request: S3Request<dto::ListObjectsInput>,
 ) -> S3Result<S3Response<dto::ListObjectsOutput>> {
     let input = request.input;
-    let listing = Listing::new(
+    let listing = ListingParams::new(
         input.prefix,
         input.delimiter,
         input.max_keys,
         input.encoding_type.as_ref(),
     )?;
-    let listing = Listing {
+    let listing = ListingParams {
         owner: call.owner(),
         ..listing
     };
@@ -207,13 +207,13 @@ pub(super) async fn list_objects(
         name: Some(input.bucket),
         // This version of the listing does not encode the prefix, and clients do not decode it.
         prefix: Some(listing.prefix.clone()),
-        marker: Some(listing.show(&marker)),
+        marker: Some(listing.encode_name(&marker)),
         max_keys: Some(listing.limit),
         is_truncated: Some(page.next.is_some()),
         contents: Some(objects(page.versions)),
         common_prefixes: Some(page.prefixes),
-        delimiter: listing.shown_delimiter(),
-        next_marker: page.next.map(|name| listing.show(&name)),
+        delimiter: listing.encoded_delimiter(),
+        next_marker: page.next.map(|name| listing.encode_name(&name)),
         encoding_type: input.encoding_type,
         request_charged: None,
     }))
@@ -224,13 +224,13 @@ pub(super) async fn list_objects_v2(
     request: S3Request<dto::ListObjectsV2Input>,
 ) -> S3Result<S3Response<dto::ListObjectsV2Output>> {
     let input = request.input;
-    let listing = Listing::new(
+    let listing = ListingParams::new(
         input.prefix,
         input.delimiter,
         input.max_keys,
         input.encoding_type.as_ref(),
     )?;
-    let listing = Listing {
+    let listing = ListingParams {
         owner: call.owner().filter(|_| input.fetch_owner == Some(true)),
         ..listing
     };
@@ -248,7 +248,7 @@ pub(super) async fn list_objects_v2(
 
     Ok(S3Response::new(dto::ListObjectsV2Output {
         name: Some(input.bucket),
-        prefix: Some(listing.show(&listing.prefix)),
+        prefix: Some(listing.encode_name(&listing.prefix)),
         max_keys: Some(listing.limit),
         key_count: Some((page.versions.len() + page.prefixes.len()) as i32),
         continuation_token: input.continuation_token,
@@ -256,9 +256,9 @@ pub(super) async fn list_objects_v2(
         next_continuation_token: page.next.as_deref().map(encode_path),
         contents: Some(objects(page.versions)),
         common_prefixes: Some(page.prefixes),
-        delimiter: listing.shown_delimiter(),
+        delimiter: listing.encoded_delimiter(),
         encoding_type: input.encoding_type,
-        start_after: input.start_after.map(|name| listing.show(&name)),
+        start_after: input.start_after.map(|name| listing.encode_name(&name)),
         request_charged: None,
     }))
 }
@@ -268,7 +268,7 @@ pub(super) async fn list_object_versions(
     request: S3Request<dto::ListObjectVersionsInput>,
 ) -> S3Result<S3Response<dto::ListObjectVersionsOutput>> {
     let input = request.input;
-    let listing = Listing::new(
+    let listing = ListingParams::new(
         input.prefix,
         input.delimiter,
         input.max_keys,
@@ -281,7 +281,7 @@ pub(super) async fn list_object_versions(
         .map(str::parse)
         .transpose();
     let after_version = after_version.map_err(|why| s3_error!(InvalidArgument, "{why}"))?;
-    let listing = Listing {
+    let listing = ListingParams {
         owner: call.owner(),
         with_history: true,
         after_version,
@@ -292,20 +292,20 @@ pub(super) async fn list_object_versions(
 
     let mut response = S3Response::new(dto::ListObjectVersionsOutput {
         name: Some(input.bucket),
-        prefix: Some(listing.show(&listing.prefix)),
-        key_marker: Some(listing.show(&marker)),
+        prefix: Some(listing.encode_name(&listing.prefix)),
+        key_marker: Some(listing.encode_name(&marker)),
         max_keys: Some(listing.limit),
         is_truncated: Some(page.next.is_some()),
         next_version_id_marker: page.next_version,
         version_id_marker: input.version_id_marker,
 
-        next_key_marker: page.next.map(|name| listing.show(&name)),
+        next_key_marker: page.next.map(|name| listing.encode_name(&name)),
         common_prefixes: Some(page.prefixes),
-        delimiter: listing.shown_delimiter(),
+        delimiter: listing.encoded_delimiter(),
         encoding_type: input.encoding_type,
         ..Default::default()
     });
-    response.extensions.insert(xml::Children(page.history));
+    response.extensions.insert(xml::ExtraChildren(page.history));
     Ok(response)
 }
 
@@ -314,7 +314,7 @@ pub(super) async fn list_multipart_uploads(
     request: S3Request<dto::ListMultipartUploadsInput>,
 ) -> S3Result<S3Response<dto::ListMultipartUploadsOutput>> {
     let input = request.input;
-    let listing = Listing::new(
+    let listing = ListingParams::new(
         input.prefix,
         input.delimiter,
         input.max_uploads,
@@ -347,10 +347,10 @@ pub(super) async fn list_multipart_uploads(
             .filter(|_| !listing.delimiter.is_empty())
         {
             Some(prefix) => prefixes.push(dto::CommonPrefix {
-                prefix: Some(listing.show(prefix)),
+                prefix: Some(listing.encode_name(prefix)),
             }),
             None => uploads.push(dto::MultipartUpload {
-                key: Some(listing.show(name.as_str())),
+                key: Some(listing.encode_name(name.as_str())),
                 upload_id: Some(id.to_string()),
                 initiated: Some(time(id.started_ms()).into()),
                 ..Default::default()
@@ -361,11 +361,13 @@ pub(super) async fn list_multipart_uploads(
 
     Ok(S3Response::new(dto::ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
-        prefix: Some(listing.show(&listing.prefix)),
-        delimiter: listing.shown_delimiter(),
+        prefix: Some(listing.encode_name(&listing.prefix)),
+        delimiter: listing.encoded_delimiter(),
         max_uploads: Some(listing.limit),
         is_truncated: Some(more && !found.is_empty()),
-        next_key_marker: found.last().map(|last| listing.show(last.name.as_str())),
+        next_key_marker: found
+            .last()
+            .map(|last| listing.encode_name(last.name.as_str())),
         next_upload_id_marker: found.last().map(|last| last.id.to_string()),
         uploads: Some(uploads),
         common_prefixes: Some(prefixes),

@@ -31,10 +31,10 @@ pub(crate) const MAX_XML_BYTES: u64 = 2 << 20;
 pub(crate) const LISTING_BYTES: u64 = 2 << 20;
 
 /// Looks up the secret of an access key for `s3s`.
-pub(crate) struct Keys(pub(crate) Arc<Gateway>);
+pub(crate) struct SecretLookup(pub(crate) Arc<Gateway>);
 
 #[async_trait::async_trait]
-impl S3Auth for Keys {
+impl S3Auth for SecretLookup {
     async fn get_secret_key(&self, key: &str) -> S3Result<SecretKey> {
         Ok(self.0.sessions.get(key).await?.secret.clone().into())
     }
@@ -160,7 +160,7 @@ impl S3Access for Operations {
             ));
         }
 
-        if let Some(code) = settings::absent(operation) {
+        if let Some(code) = settings::not_configured_code(operation) {
             return reply::check_bucket(&call, bucket)
                 .await
                 .and(Err(crate::error::not_configured(code)));

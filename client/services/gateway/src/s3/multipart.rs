@@ -9,18 +9,18 @@ use wmall_proto::ids::to_hex;
 use wmall_proto::rpc::Condition;
 
 use super::intake::{self, MAX_PUT_BYTES};
-use super::write::{self, Place};
-use crate::attributes::{self, time, write_headers};
+use super::write::{self, ObjectLocation};
+use crate::attributes::{self, time, write_response_headers};
 use crate::conditions::{header, parse_range};
 use crate::content::Budget;
-use crate::context::{Call, place};
+use crate::context::{Call, parse_bucket_and_key};
 use crate::digests::{self, Digests};
 use crate::error::IntoS3;
 use crate::properties;
 
 /// Headers under which an upload stores its checksum settings.
-const ALGORITHM: &str = "x-amz-checksum-algorithm";
-pub(super) const KIND: &str = "x-amz-checksum-type";
+const CHECKSUM_ALGORITHM_HEADER: &str = "x-amz-checksum-algorithm";
+pub(super) const CHECKSUM_TYPE_HEADER: &str = "x-amz-checksum-type";
 
 /// Moves a checksum into the field of its algorithm.
 macro_rules! with_checksum {
@@ -41,14 +41,14 @@ macro_rules! with_checksum {
 pub(super) use with_checksum;
 
 pub(super) struct Upload {
-    pub(super) to: Place,
+    pub(super) to: ObjectLocation,
     pub(super) id: UploadId,
 }
 
 impl Upload {
     pub(super) fn of(bucket: &str, key: &str, id: &str) -> S3Result<Self> {
         Ok(Self {
-            to: place(bucket, key)?,
+            to: parse_bucket_and_key(bucket, key)?,
             id: id
                 .parse()
                 .map_err(|_| s3_error!(NoSuchUpload, "the upload id is malformed"))?,
@@ -101,7 +101,7 @@ impl Upload {
 }
 
 pub(super) fn algorithm_of(upload: &Attributes) -> S3Result<Option<&'static str>> {
-    attributes::get(upload, ALGORITHM)
+    attributes::get(upload, CHECKSUM_ALGORITHM_HEADER)
         .as_deref()
         .map(digests::algorithm)
         .transpose()
@@ -112,7 +112,7 @@ pub(super) async fn create_multipart_upload(
     request: S3Request<dto::CreateMultipartUploadInput>,
 ) -> S3Result<S3Response<dto::CreateMultipartUploadOutput>> {
     let S3Request { input, headers, .. } = request;
-    let to = place(&input.bucket, &input.key)?;
+    let to = parse_bucket_and_key(&input.bucket, &input.key)?;
     let mut stored = attributes::from_request(&headers)?;
     write::admit_object(call, &to, &headers).await?;
 
@@ -128,11 +128,11 @@ pub(super) async fn create_multipart_upload(
         key: Some(input.key),
         ..Default::default()
     };
-    if let Some(algorithm) = header(&headers, ALGORITHM)
+    if let Some(algorithm) = header(&headers, CHECKSUM_ALGORITHM_HEADER)
         .map(digests::algorithm)
         .transpose()?
     {
-        let kind = header(&headers, KIND).unwrap_or(if algorithm == "crc64nvme" {
+        let kind = header(&headers, CHECKSUM_TYPE_HEADER).unwrap_or(if algorithm == "crc64nvme" {
             "FULL_OBJECT"
         } else {
             "COMPOSITE"
@@ -145,8 +145,8 @@ pub(super) async fn create_multipart_upload(
         }
 
         stored.headers.extend([
-            (ALGORITHM.into(), algorithm.into()),
-            (KIND.into(), kind.into()),
+            (CHECKSUM_ALGORITHM_HEADER.into(), algorithm.into()),
+            (CHECKSUM_TYPE_HEADER.into(), kind.into()),
         ]);
         output.checksum_algorithm = input.checksum_algorithm;
         output.checksum_type = Some(kind.to_string().into());
@@ -180,7 +180,9 @@ pub(super) async fn upload_part(
     let received = intake::receive(
         call,
         options,
-        (&headers, input.body, trailing_headers),
+        &headers,
+        input.body,
+        trailing_headers,
         algorithm,
         &mut stored,
     )
@@ -198,7 +200,7 @@ pub(super) async fn upload_part(
             e_tag: Some(ETag::Strong(stored.etag.clone())),
             ..Default::default()
         },
-        write_headers(file, &stored),
+        write_response_headers(file, &stored),
     ))
 }
 
@@ -230,13 +232,13 @@ pub(super) async fn upload_part_copy(
     }
 
     write::begin_copy(call, &[source.source()]).await?;
-    let none = http::HeaderMap::new();
+    let no_headers = http::HeaderMap::new();
     let mut writer = call
         .client()
         .writer(write::options(&upload.to, Condition::None))
         .await
         .s3()?;
-    let mut digests = Digests::new(&none, algorithm)?;
+    let mut digests = Digests::new(&no_headers, algorithm)?;
 
     let mut parts = call.stream(source.source(), range, Budget::Reserved)?;
     while let Some(bytes) = parts.next().await.transpose()? {
@@ -244,7 +246,7 @@ pub(super) async fn upload_part_copy(
         writer.write(&bytes).await.s3()?;
     }
 
-    let (md5, sum) = digests.finish(&none)?;
+    let (md5, sum) = digests.finish(&no_headers)?;
     let mut stored = Attributes {
         etag: to_hex(&md5),
         headers: Vec::new(),

@@ -9,7 +9,7 @@ use wmall_proto::versions::VersionRef;
 use super::reply::Reply;
 use super::{intake, write};
 use crate::attributes::{self, etag_of, time};
-use crate::context::{Call, place};
+use crate::context::{Call, parse_bucket_and_key};
 use crate::error::IntoS3;
 
 pub(super) async fn put_object(
@@ -22,7 +22,7 @@ pub(super) async fn put_object(
         trailing_headers,
         ..
     } = request;
-    let to = place(&input.bucket, &input.key)?;
+    let to = parse_bucket_and_key(&input.bucket, &input.key)?;
     let mut stored = attributes::from_request(&headers)?;
     let properties = write::admit_object(call, &to, &headers).await?;
     let options = write::options(&to, write::condition(call, &to, &headers).await?);
@@ -30,7 +30,9 @@ pub(super) async fn put_object(
     let received = intake::receive(
         call,
         options,
-        (&headers, input.body, trailing_headers),
+        &headers,
+        input.body,
+        trailing_headers,
         None,
         &mut stored,
     )
@@ -57,7 +59,7 @@ pub(super) async fn copy_object(
     request: S3Request<dto::CopyObjectInput>,
 ) -> Reply<dto::CopyObjectOutput> {
     let S3Request { input, headers, .. } = request;
-    let to = place(&input.bucket, &input.key)?;
+    let to = parse_bucket_and_key(&input.bucket, &input.key)?;
     let mut properties = write::admit_object(call, &to, &headers).await?;
     let (from, source) = write::source(call, &input.copy_source, &headers).await?;
 

@@ -48,7 +48,7 @@ fn actions(permission: Permission) -> &'static [&'static str] {
 }
 
 /// Actions that every right includes.
-const BASIC: [&str; 3] = [
+const BASIC_ACTIONS: [&str; 3] = [
     "GetBucketLocation",
     "GetBucketObjectLockConfiguration",
     "GetBucketVersioning",
@@ -84,14 +84,14 @@ struct Statement {
     condition: BTreeMap<String, BTreeMap<String, Value>>,
 }
 
-fn list(value: &Value) -> &[Value] {
+fn one_or_many(value: &Value) -> &[Value] {
     value
         .as_array()
         .map_or(std::slice::from_ref(value), Vec::as_slice)
 }
 
 fn strings(value: &Value) -> Result<Vec<&str>, String> {
-    list(value)
+    one_or_many(value)
         .iter()
         .map(|item| {
             item.as_str()
@@ -101,9 +101,9 @@ fn strings(value: &Value) -> Result<Vec<&str>, String> {
 }
 
 /// A prefix, and whether a name must equal it exactly.
-type Names = (String, bool);
+type NamePattern = (String, bool);
 
-fn names(pattern: &str) -> Result<Names, String> {
+fn parse_pattern(pattern: &str) -> Result<NamePattern, String> {
     let prefix = pattern.trim_end_matches('*');
     if prefix.contains(['*', '?']) || prefix.contains("${") {
         return Err(format!(
@@ -150,7 +150,7 @@ impl Statement {
                 .filter(|permission| self.condition.is_empty() || is_listing(**permission));
             let names = possible
                 .map(|permission| actions(*permission)[0])
-                .chain(BASIC);
+                .chain(BASIC_ACTIONS);
             let matching = Vec::from_iter(
                 names
                     .map(|name| format!("s3:{name}").to_ascii_lowercase())
@@ -165,7 +165,11 @@ impl Statement {
     }
 
     /// Returns the name patterns for which the statement would grant `permission`.
-    fn covers(&self, bucket: &str, permission: Permission) -> Result<Vec<Names>, String> {
+    fn covered_names(
+        &self,
+        bucket: &str,
+        permission: Permission,
+    ) -> Result<Vec<NamePattern>, String> {
         let mut has_bucket = false;
         let mut objects = Vec::new();
         for resource in strings(&self.resource)? {
@@ -174,10 +178,10 @@ impl Statement {
                 None if path == bucket => has_bucket = true,
                 None if path == "*" => {
                     has_bucket = true;
-                    objects.push(names("*")?);
+                    objects.push(parse_pattern("*")?);
                 }
                 Some((named, pattern)) if named == bucket || (named, pattern) == ("*", "*") => {
-                    objects.push(names(pattern)?)
+                    objects.push(parse_pattern(pattern)?)
                 }
                 _ => {
                     return Err(format!(
@@ -193,9 +197,9 @@ impl Statement {
         }));
         let listed = match (is_listing(permission), &conditions[..]) {
             (false, []) => return Ok(objects),
-            (true, []) => vec![names("*")?],
+            (true, []) => vec![parse_pattern("*")?],
             (true, [("StringLike", "s3:prefix", values)]) => {
-                strings(values)?.into_iter().map(names).collect::<Result<_, _>>()?
+                strings(values)?.into_iter().map(parse_pattern).collect::<Result<_, _>>()?
             }
             (true, [("StringEquals", "s3:prefix", values)]) if !values.to_string().contains("${") => {
                 strings(values)?.into_iter().map(|prefix| (prefix.into(), true)).collect()
@@ -216,11 +220,11 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
     let policy: Policy = serde_json::from_str(text.trim_start_matches('\u{feff}'))
         .map_err(|error| error.to_string())?;
 
-    let mut granted = BTreeMap::<(Option<NodeName>, Names), BTreeSet<Permission>>::new();
+    let mut granted = BTreeMap::<(Option<NodeName>, NamePattern), BTreeSet<Permission>>::new();
     // Secondary actions are collected apart, because each is valid only together with its
     // permission's main action.
     let mut included = BTreeMap::new();
-    for statement in list(&policy.statement) {
+    for statement in one_or_many(&policy.statement) {
         let statement = Statement::deserialize(statement).map_err(|error| error.to_string())?;
         if statement.effect != "Allow" {
             return Err("rights only add to scopes, so the effect must be Allow".into());
@@ -228,27 +232,27 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
 
         let users = BTreeSet::from_iter(statement.users()?);
         for action in statement.actions()? {
-            let is = |name: &&str| {
+            let is_action = |name: &&str| {
                 action
                     .strip_prefix("s3:")
                     .is_some_and(|given| given.eq_ignore_ascii_case(name))
             };
-            if BASIC.iter().any(is) {
+            if BASIC_ACTIONS.iter().any(is_action) {
                 continue;
             }
 
             let permission = Permission::EVERY
                 .iter()
                 .copied()
-                .find(|permission| actions(*permission).iter().any(is));
+                .find(|permission| actions(*permission).iter().any(is_action));
             let permission = permission.ok_or_else(|| format!("no right allows {action:?}; settings and locks can be changed only with a scope (`wmall user set`)"))?;
-            let target = if is(&actions(permission)[0]) {
+            let target = if is_action(&actions(permission)[0]) {
                 &mut granted
             } else {
                 &mut included
             };
 
-            for names in statement.covers(bucket, permission)? {
+            for names in statement.covered_names(bucket, permission)? {
                 users.iter().for_each(|user| {
                     _ = target
                         .entry((user.clone(), names.clone()))
@@ -381,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restriction_that_rights_cannot_express_rejects_the_policy() {
+    fn unsupported_restriction_rejects_policy() {
         let with = |field: &str, value: Value| {
             let mut statement = json!({"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::b/*"});
             statement[field] = value;

@@ -18,7 +18,7 @@ pub(super) async fn configure<T: Default>(call: &Call, bucket: &str, setting: Se
         .configure(bucket.clone(), setting)
         .await
         .s3()?;
-    call.gateway.cors.forget(&bucket);
+    call.gateway.cors.invalidate(&bucket);
     reply(T::default())
 }
 

@@ -89,7 +89,7 @@ pub(super) async fn get_bucket_request_payment(
 }
 
 /// Returns the error code with which Amazon S3 answers this read if the feature is not configured.
-pub(super) fn absent(operation: &str) -> Option<&'static str> {
+pub(super) fn not_configured_code(operation: &str) -> Option<&'static str> {
     Some(match operation.strip_prefix("GetBucket")? {
         "Encryption" => "ServerSideEncryptionConfigurationNotFoundError",
         "OwnershipControls" => "OwnershipControlsNotFoundError",

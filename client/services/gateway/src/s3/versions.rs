@@ -8,12 +8,12 @@ use wmall_proto::versions::{
     Versioning,
 };
 
-use super::multipart::{KIND, with_checksum};
+use super::multipart::{CHECKSUM_TYPE_HEADER, with_checksum};
 use super::reply::{Reply, configure, reply};
-use super::write::{bypasses, check_locking};
+use super::write::{bypasses_governance, check_locking};
 use crate::attributes::{self, etag_of, time};
 use crate::context::{Call, bucket_name, version_ref};
-use crate::error::{IntoS3, custom, for_version, not_configured, recode};
+use crate::error::{IntoS3, custom, not_configured, refine_not_found, replace_code};
 use crate::parts;
 use crate::properties::{self, DAY_MS, mode_name, parse_mode};
 
@@ -32,7 +32,7 @@ macro_rules! target {
 async fn set_versioning<T: Default>(call: &Call, bucket: &str, versioning: Versioning) -> Reply<T> {
     let changed = configure(call, bucket, Setting::Versioning(versioning)).await;
     changed.map_err(|error| {
-        recode(
+        replace_code(
             error,
             S3ErrorCode::PreconditionFailed,
             S3ErrorCode::InvalidBucketState,
@@ -89,7 +89,7 @@ pub(super) async fn get_bucket_versioning(
     })
 }
 
-fn mode(given: Option<dto::ObjectLockRetentionMode>) -> S3Result<LockMode> {
+fn required_mode(given: Option<dto::ObjectLockRetentionMode>) -> S3Result<LockMode> {
     given
         .and_then(|mode| parse_mode(mode.as_str()))
         .ok_or_else(|| s3_error!(MalformedXML, "the mode must be GOVERNANCE or COMPLIANCE"))
@@ -117,7 +117,7 @@ fn default_retention(given: dto::DefaultRetention) -> S3Result<DefaultRetention>
     }
 
     Ok(DefaultRetention {
-        mode: mode(given.mode)?,
+        mode: required_mode(given.mode)?,
         period_ms,
     })
 }
@@ -178,13 +178,17 @@ pub(super) async fn get_object_lock_configuration(
     })
 }
 
-async fn change<T: Default>(call: &Call, version: VersionRef, change: VersionChange) -> Reply<T> {
+async fn apply_change<T: Default>(
+    call: &Call,
+    version: VersionRef,
+    change: VersionChange,
+) -> Reply<T> {
     let outcome = call
         .client()
         .change_version(version.clone(), change)
         .await
         .s3()
-        .map_err(|error| for_version(error, &version))?;
+        .map_err(|error| refine_not_found(error, &version))?;
 
     let mut response = reply(T::default())?;
     properties::add_version(&mut response.headers, outcome.id, None);
@@ -193,7 +197,7 @@ async fn change<T: Default>(call: &Call, version: VersionRef, change: VersionCha
 
 /// Returns the lock of a version. Fails if the version has no lock and the bucket has no Object
 /// Lock configuration.
-async fn lock(call: &Call, version: VersionRef) -> S3Result<ObjectLock> {
+async fn read_lock(call: &Call, version: VersionRef) -> S3Result<ObjectLock> {
     let lock = call.version(&version, false).await?.1.properties.lock;
     if lock == ObjectLock::default() {
         check_locking(call, &version.bucket).await?;
@@ -221,25 +225,25 @@ pub(super) async fn put_object_retention(
             mode: given,
             retain_until_date: Some(until),
         } => Some(Retention {
-            mode: mode(given)?,
+            mode: required_mode(given)?,
             until_ms: properties::millis(until),
         }),
     };
 
     check_locking(call, &version.bucket).await?;
-    let bypass = bypasses(
+    let bypass = bypasses_governance(
         call,
         &version.bucket,
         request.input.bypass_governance_retention,
     );
-    change(call, version, VersionChange::Retain { retention, bypass }).await
+    apply_change(call, version, VersionChange::Retain { retention, bypass }).await
 }
 
 pub(super) async fn get_object_retention(
     call: &Call,
     request: S3Request<dto::GetObjectRetentionInput>,
 ) -> Reply<dto::GetObjectRetentionOutput> {
-    let found = lock(call, target!(request.input))
+    let found = read_lock(call, target!(request.input))
         .await?
         .retention
         .ok_or_else(|| not_configured("NoSuchObjectLockConfiguration"))?;
@@ -263,14 +267,14 @@ pub(super) async fn put_object_legal_hold(
         .and_then(|hold| properties::parse_hold(hold.status?.as_str()));
     let is_held = is_held.ok_or_else(|| s3_error!(MalformedXML, "the status must be ON or OFF"))?;
     check_locking(call, &version.bucket).await?;
-    change(call, version, VersionChange::Hold(is_held)).await
+    apply_change(call, version, VersionChange::Hold(is_held)).await
 }
 
 pub(super) async fn get_object_legal_hold(
     call: &Call,
     request: S3Request<dto::GetObjectLegalHoldInput>,
 ) -> Reply<dto::GetObjectLegalHoldOutput> {
-    let status = if lock(call, target!(request.input)).await?.legal_hold {
+    let status = if read_lock(call, target!(request.input)).await?.legal_hold {
         "ON"
     } else {
         "OFF"
@@ -286,7 +290,7 @@ pub(super) async fn put_object_tagging(
     call: &Call,
     request: S3Request<dto::PutObjectTaggingInput>,
 ) -> Reply<dto::PutObjectTaggingOutput> {
-    change(
+    apply_change(
         call,
         target!(request.input),
         VersionChange::Tags(properties::tags(request.input.tagging.tag_set, MAX_TAGS)?),
@@ -298,7 +302,7 @@ pub(super) async fn delete_object_tagging(
     call: &Call,
     request: S3Request<dto::DeleteObjectTaggingInput>,
 ) -> Reply<dto::DeleteObjectTaggingOutput> {
-    change(
+    apply_change(
         call,
         target!(request.input),
         VersionChange::Tags(Tags::new()),
@@ -366,7 +370,7 @@ pub(super) async fn get_object_attributes(
     });
 
     let checksum = dto::Checksum {
-        checksum_type: attributes::get(&stored, KIND).map(Into::into),
+        checksum_type: attributes::get(&stored, CHECKSUM_TYPE_HEADER).map(Into::into),
         ..Default::default()
     };
 

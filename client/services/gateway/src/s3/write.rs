@@ -14,15 +14,15 @@ use wmall_proto::versions::{
 };
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
 
-use crate::attributes::{etag_of, write_headers};
-use crate::conditions::{Outcome, Validators, header};
+use crate::attributes::{etag_of, write_response_headers};
+use crate::conditions::{ConditionOutcome, HttpValidators, header};
 use crate::content::{Budget, SourceFile};
 use crate::context::{Call, version_ref};
 use crate::error::IntoS3;
 use crate::objects::Object;
 use crate::properties;
 
-pub(super) type Place = (BucketName, ObjectName);
+pub(super) type ObjectLocation = (BucketName, ObjectName);
 
 /// Memory of a writer: the chunks in flight, and the one being filled.
 const WRITER_BYTES: u64 = 24 << 20;
@@ -47,7 +47,11 @@ pub(super) fn is_public_acl(acl: &str) -> S3Result<bool> {
 }
 
 /// Checks the caller's right and the ACL before any data is stored. The metadata nodes check the right again at commit.
-pub(super) async fn admit(call: &Call, (bucket, name): &Place, acl: Option<&str>) -> S3Result {
+pub(super) async fn admit(
+    call: &Call,
+    (bucket, name): &ObjectLocation,
+    acl: Option<&str>,
+) -> S3Result {
     if !call.has_scope(bucket, Access::Write)
         && !call
             .client()
@@ -90,7 +94,7 @@ pub(super) async fn admit(call: &Call, (bucket, name): &Place, acl: Option<&str>
 /// Like [`admit`], but also checks and returns the tags and the lock of the new object.
 pub(super) async fn admit_object(
     call: &Call,
-    to: &Place,
+    to: &ObjectLocation,
     headers: &HeaderMap,
 ) -> S3Result<Properties> {
     admit(call, to, header(headers, "x-amz-acl")).await?;
@@ -132,13 +136,13 @@ pub(super) async fn check_locking(call: &Call, bucket: &BucketName) -> S3Result 
 
 /// Returns whether a request asks to bypass governance retention, and the caller has the scope to
 /// do so.
-pub(super) fn bypasses(call: &Call, bucket: &BucketName, asked: Option<bool>) -> bool {
+pub(super) fn bypasses_governance(call: &Call, bucket: &BucketName, asked: Option<bool>) -> bool {
     asked == Some(true) && call.has_scope(bucket, Access::Admin)
 }
 
 /// Returns the headers of the response to a write.
 pub(super) fn headers(file: FileId, version: &VersionOutcome, stored: &Attributes) -> HeaderMap {
-    let mut headers = write_headers(file, stored);
+    let mut headers = write_response_headers(file, stored);
     properties::add_version(
         &mut headers,
         version.id.filter(|id| *id != VersionId::Null),
@@ -157,14 +161,14 @@ pub(super) async fn begin_copy(call: &Call, files: &[SourceFile]) -> S3Result {
         .unwrap_or(0);
     call.reserve((4 * size + (64 << 10)).min(WRITER_BYTES) + chunk.min(size))
         .await?;
-    call.is_long.notify_one();
+    call.long_operation_started.notify_one();
     Ok(())
 }
 
 /// Translates `If-Match` and `If-None-Match` into a condition that the commit checks atomically.
 pub(super) async fn condition(
     call: &Call,
-    (bucket, name): &Place,
+    (bucket, name): &ObjectLocation,
     headers: &HeaderMap,
 ) -> S3Result<Condition> {
     match (
@@ -182,7 +186,7 @@ pub(super) async fn condition(
             };
 
             let etag = etag_of(object.attributes.as_ref(), object.record.file);
-            let current = Validators {
+            let current = HttpValidators {
                 etag: &etag,
                 modified_ms: 0,
             };
@@ -195,7 +199,7 @@ pub(super) async fn condition(
     }
 }
 
-pub(super) fn options(place: &Place, condition: Condition) -> PutOptions {
+pub(super) fn options(place: &ObjectLocation, condition: Condition) -> PutOptions {
     PutOptions {
         object: Some(place.clone()),
         condition,
@@ -224,12 +228,12 @@ pub(super) async fn source(
     let from = version_ref(bucket, key, version_id.as_deref())?;
     let object = call.object(&from, true).await?;
 
-    let validators = Validators {
+    let validators = HttpValidators {
         etag: &etag_of(object.attributes.as_ref(), object.record.file),
         modified_ms: object.record.modified_ms,
     };
     match validators.evaluate(headers, "x-amz-copy-source-") {
-        Outcome::Proceed => Ok((from, object)),
+        ConditionOutcome::Proceed => Ok((from, object)),
         _ => Err(s3_error!(
             PreconditionFailed,
             "a condition on the source does not hold"

@@ -26,8 +26,8 @@ fn history(bits: u32) -> Vec<Version> {
         .collect()
 }
 
-fn after_pass(rules: &Rules, originals: &[Version], mut copies: Vec<Version>) -> Vec<Version> {
-    let Plan {
+fn after_pass(rules: &PassRules, originals: &[Version], mut copies: Vec<Version>) -> Vec<Version> {
+    let NamePlan {
         changes, removals, ..
     } = plan(rules, originals, &copies, 0);
     let has_history = rules.destination.has_history;
@@ -51,19 +51,19 @@ fn after_pass(rules: &Rules, originals: &[Version], mut copies: Vec<Version>) ->
     copies
 }
 
-fn rules(has_history: bool, deletes: bool, unreconciled_before_ms: u64) -> Rules {
-    let side = Status {
+fn rules(has_history: bool, deletes: bool, unreconciled_before_ms: u64) -> PassRules {
+    let side = SideStatus {
         has_history,
-        ..Status::default()
+        ..SideStatus::default()
     };
-    Rules {
+    PassRules {
         source: side.clone(),
         destination: side,
         deletes,
         deletes_versions: deletes,
         knows_restores: true,
         unreconciled_before_ms,
-        ..Rules::default()
+        ..PassRules::default()
     }
 }
 
@@ -92,8 +92,8 @@ fn one_deleting_pass_makes_histories_equal() {
 }
 
 #[test]
-fn delete_alone_follows_the_source_and_keeps_all_versions() {
-    let rules = Rules {
+fn plain_delete_keeps_all_versions() {
+    let rules = PassRules {
         deletes_versions: false,
         ..rules(true, true, 0)
     };
@@ -138,9 +138,9 @@ fn restored_source_keeps_later_delete_markers() {
 }
 
 #[test]
-fn copying_back_removes_only_markers_from_before_the_restore() {
+fn copy_back_removes_only_pre_restore_markers() {
     for (revived_before_ms, expected) in [(2, 0b101), (7, 0b001)] {
-        let rules = Rules {
+        let rules = PassRules {
             if_newer: IfNewer::Keep,
             revived_before_ms,
             ..rules(true, false, 0)
@@ -169,7 +169,7 @@ fn older_object_replaces_newer_one_only_on_request() {
     let older = history(0b01);
     let newer = history(0b10);
     for (has_history, deletes_versions) in [(false, false), (true, false), (true, true)] {
-        let mut rules = Rules {
+        let mut rules = PassRules {
             knows_restores: false,
             deletes_versions,
             ..rules(has_history, true, 0)

@@ -10,10 +10,10 @@ use wmall_chain_runtime::mall::{Attribute, Details, FileHash, Listing, Variant};
 use wmall_ledger::json::Decimal;
 
 use crate::error::{TillError, invalid, quoted};
-use crate::findings::{Findings, PREVIEW};
-use crate::notation::Notation;
-use crate::rows::{Layout, Rows, UNUSED, is_total, renamed};
-use crate::sale::id;
+use crate::findings::{Findings, PREVIEW_ROWS};
+use crate::notation::AmountNotation;
+use crate::rows::{ColumnLayout, RowReader, UNUSED_COLUMN, is_total, parse_column_names};
+use crate::sale::parse_id;
 use crate::text::FileOptions;
 
 /// The columns that a catalogue can have, by their default header names.
@@ -55,13 +55,13 @@ impl FromStr for CatalogueColumns {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let names = renamed(ROLES, text)?;
+        let names = parse_column_names(ROLES, text)?;
         let is_taken = |own: usize| {
             names[own] == ROLES[own] && names.iter().filter(|name| **name == ROLES[own]).count() > 1
         };
         Ok(Self(std::array::from_fn(|own| {
             if is_taken(own) {
-                UNUSED.into()
+                UNUSED_COLUMN.into()
             } else {
                 names[own].clone()
             }
@@ -146,7 +146,7 @@ fn attributes(text: &str) -> Result<Vec<Attribute>, String> {
 }
 
 /// Divides a number by `scale`. Spreadsheets write 2.55 as 2.5499999999999998, so the last decimal may be off by one.
-fn exact<T: TryFrom<i128>>(
+fn divide_exactly<T: TryFrom<i128>>(
     value: Option<i128>,
     scale: i128,
     rule: &str,
@@ -162,7 +162,7 @@ fn exact<T: TryFrom<i128>>(
 }
 
 /// Parses and validates a row's fields, given its four parsed numbers.
-fn row(
+fn parse_row(
     fields: [String; 12],
     [price, stock, limit, days]: [Option<i128>; 4],
 ) -> Result<Row, String> {
@@ -170,7 +170,7 @@ fn row(
         sku,
         _,
         _,
-        no_limit,
+        limit_text,
         _,
         product,
         variant,
@@ -181,30 +181,30 @@ fn row(
         image,
     ] = fields;
 
-    let limit = exact(
+    let limit = divide_exactly(
         limit,
         COUNT_SCALE,
         "the limit must be a whole number, or `none`",
     )?;
     let row = Row {
-        sku: id("SKU", &sku)?.into(),
-        price: exact(
+        sku: parse_id("SKU", &sku)?.into(),
+        price: divide_exactly(
             price,
             PRICE_SCALE,
             "the price is negative or too large, or has more than 4 decimals",
         )?,
-        stock: exact(
+        stock: divide_exactly(
             stock,
             COUNT_SCALE,
             "the stock must be a whole number from 0 to 4294967295",
         )?,
-        limit: (!no_limit.is_empty()).then_some(limit),
-        return_days: exact(
+        limit: (!limit_text.is_empty()).then_some(limit),
+        return_days: divide_exactly(
             days,
             COUNT_SCALE,
             "the return period must be a whole number of days",
         )?,
-        product: one_line(id("product", &product)?),
+        product: one_line(parse_id("product", &product)?),
         variant: one_line(&variant).and_then(removable),
         name: one_line(&name),
         category: one_line(&category),
@@ -265,30 +265,31 @@ pub(super) fn read(
     findings: &mut Findings,
 ) -> Result<(Vec<(u64, Row)>, CatalogueTotals), TillError> {
     let hint = "name the file's columns, such as --columns sku=stock_code,name=title";
-    let layout = Layout {
+    let layout = ColumnLayout {
         names: columns.0.clone(),
         required: 1,
         essential: &[0],
-        prose: Some(10),
+        free_text: Some(10),
         hint,
     };
     let mut input = input.take(MAX_BYTES);
     let mut raw = Vec::new();
-    let mut rows = Rows::open(&mut input, &layout, options)?;
+    let mut rows = RowReader::open(&mut input, &layout, options)?;
     if input.limit() == 0 {
         return Err(invalid(1, "the file has more than 256 MiB", "split it"));
     }
 
     findings.encoding = rows.encoding;
     let bad = &mut findings.bad_rows;
-    let is_renamed =
-        |(column, name): &(usize, &String)| ![ROLES[*column], UNUSED].contains(&name.as_str());
+    let is_renamed = |(column, name): &(usize, &String)| {
+        ![ROLES[*column], UNUSED_COLUMN].contains(&name.as_str())
+    };
     if let Some((_, name)) = columns
         .0
         .iter()
         .enumerate()
         .filter(is_renamed)
-        .find(|(at, _)| !rows.has(*at))
+        .find(|(at, _)| !rows.has_column(*at))
     {
         return Err(invalid(
             1,
@@ -297,13 +298,13 @@ pub(super) fn read(
         ));
     }
 
-    let mut notation = Notation::new(options.decimal, ROW_HINT);
+    let mut notation = AmountNotation::new(options.decimal, ROW_HINT);
     let mut totals = CatalogueTotals {
-        ignored_columns: rows.ignored(),
+        ignored_columns: rows.ignored_columns(),
         ..CatalogueTotals::default()
     };
     while let Some(next) = rows.next().transpose() {
-        let Some((line, fields)) = bad.keep(next)? else {
+        let Some((line, fields)) = bad.ok_or_record(next)? else {
             continue;
         };
 
@@ -331,7 +332,7 @@ pub(super) fn read(
         for ((number, text), role) in numbers.iter_mut().zip(&fields[1..]).zip(&ROLES[1..]) {
             if !(text.is_empty() || *role == "limit" && text.eq_ignore_ascii_case("none")) {
                 let read = notation.read(line, text.trim_end_matches("POINT"));
-                *number = bad.keep(read.map_err(|error| in_column(error, role)))?;
+                *number = bad.ok_or_record(read.map_err(|error| in_column(error, role)))?;
             }
         }
         raw.push((line, fields, numbers));
@@ -339,13 +340,15 @@ pub(super) fn read(
 
     let mut all = Vec::<(u64, Row)>::new();
     let mut seen = BTreeMap::new();
-    let Some(mark) = bad.keep(notation.mark())? else {
+    let Some(mark) = bad.ok_or_record(notation.mark_index())? else {
         return Ok((all, totals));
     };
     for (line, fields, numbers) in raw {
-        let row = row(fields, numbers.map(|number| number.map(|both| both[mark])))
+        let row = parse_row(fields, numbers.map(|number| number.map(|both| both[mark])))
             .map_err(|why| invalid(line, why, ROW_HINT));
-        let Some(row) = bad.keep(row)? else { continue };
+        let Some(row) = bad.ok_or_record(row)? else {
+            continue;
+        };
         match all.get(*seen.entry(row.sku.clone()).or_insert(all.len())) {
             Some((_, first)) if *first == row => totals.duplicates += 1,
             Some((first, _)) => {
@@ -353,7 +356,7 @@ pub(super) fn read(
                     "line {first} has the SKU {} with other values",
                     quoted(&row.sku)
                 );
-                bad.keep::<()>(Err(invalid(line, why, "keep one row per SKU")))?;
+                bad.ok_or_record::<()>(Err(invalid(line, why, "keep one row per SKU")))?;
             }
             None => {
                 let stock = u64::from(row.stock.unwrap_or(0));
@@ -367,7 +370,7 @@ pub(super) fn read(
         }
     }
 
-    findings.preview.extend(all.iter().take(PREVIEW).map(
+    findings.preview.extend(all.iter().take(PREVIEW_ROWS).map(
         |(
             line,
             Row {
@@ -381,7 +384,7 @@ pub(super) fn read(
             let price = price.map(|price| {
                 format!(
                     ", price {}",
-                    crate::amount::show(i128::from(price) * PRICE_SCALE)
+                    crate::amount::format_amount(i128::from(price) * PRICE_SCALE)
                 )
             });
             format!(

@@ -10,7 +10,7 @@ use wmall_client::{Client, PutOptions};
 use wmall_proto::{BucketName, FileId};
 
 use super::file::{ROW_HINT, Row};
-use super::plan::Files;
+use super::plan::MediaIds;
 use crate::error::{TillError, invalid, quoted};
 
 /// Maximum size of a product's description.
@@ -46,12 +46,12 @@ pub fn image_type(bytes: &[u8]) -> Option<&'static str> {
 
 /// A cell that is a CID, a description, or the path of an image.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Cell<'a> {
+struct MediaCell<'a> {
     is_image: bool,
     text: &'a String,
 }
 
-impl Cell<'_> {
+impl MediaCell<'_> {
     fn id(self) -> Option<FileHash> {
         self.text.parse().ok().map(|FileId(id)| FileHash(id))
     }
@@ -103,18 +103,18 @@ impl Cell<'_> {
 }
 
 /// Returns each distinct description or image cell, with the first line on which it appears.
-fn cells(rows: &[(u64, Row)]) -> BTreeMap<Cell<'_>, u64> {
+fn cells(rows: &[(u64, Row)]) -> BTreeMap<MediaCell<'_>, u64> {
     let mut all = BTreeMap::new();
     for (line, row) in rows.iter().rev() {
         let description = row
             .description
             .iter()
             .filter(|text| !text.is_empty())
-            .map(|text| Cell {
+            .map(|text| MediaCell {
                 is_image: false,
                 text,
             });
-        let images = row.images.iter().flatten().map(|text| Cell {
+        let images = row.images.iter().flatten().map(|text| MediaCell {
             is_image: true,
             text,
         });
@@ -136,7 +136,8 @@ pub(super) fn check(rows: &[(u64, Row)], directory: Option<&Path>) -> Result<boo
 async fn store(
     target: Option<&(Client, BucketName)>,
     directory: Option<&Path>,
-    (cell, line): (Cell<'_>, u64),
+    cell: MediaCell<'_>,
+    line: u64,
 ) -> Result<FileHash, TillError> {
     if let Some(id) = cell.id() {
         return Ok(id);
@@ -166,20 +167,20 @@ pub(super) async fn upload(
     rows: &[(u64, Row)],
     target: Option<&(Client, BucketName)>,
     directory: Option<&Path>,
-) -> Result<Files, TillError> {
+) -> Result<MediaIds, TillError> {
     let cells = cells(rows);
-    let mut files = Files::default();
+    let mut files = MediaIds::default();
     let uploads = Vec::from_iter(
         cells
             .iter()
-            .map(|(cell, line)| Box::pin(store(target, directory, (*cell, *line)))),
+            .map(|(cell, line)| Box::pin(store(target, directory, *cell, *line))),
     );
     let ids: Vec<_> = stream::iter(uploads)
         .buffered(CONCURRENT_UPLOADS)
         .try_collect()
         .await?;
 
-    for (Cell { is_image, text }, id) in cells.into_keys().zip(ids) {
+    for (MediaCell { is_image, text }, id) in cells.into_keys().zip(ids) {
         (if is_image {
             &mut files.images
         } else {

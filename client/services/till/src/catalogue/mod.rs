@@ -23,7 +23,7 @@ use wmall_proto::BucketName;
 use self::file::Row;
 pub use self::file::{CatalogueColumns, CatalogueTotals};
 pub use self::media::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type};
-use self::plan::{Files, plan};
+use self::plan::{MediaIds, plan};
 use crate::amount::DecimalMark;
 use crate::error::{TillError, invalid, quoted};
 use crate::findings::Findings;
@@ -93,7 +93,7 @@ impl Catalogue {
         let (rows, totals) = file::read(input, columns, options, &mut findings)?;
         let needs_store = findings
             .bad_rows
-            .keep(media::check(&rows, directory.as_deref()))?
+            .ok_or_record(media::check(&rows, directory.as_deref()))?
             .unwrap_or(false);
         Ok(Self {
             rows,
@@ -121,7 +121,7 @@ impl Catalogue {
             return Err(invalid(1, why, "give its name in the column `name`"));
         }
 
-        plan(&self.rows, current, &Files::default()).map(drop)
+        plan(&self.rows, current, &MediaIds::default()).map(drop)
     }
 
     /// Stores the descriptions and images in `store`, and lists the products that differ from `current`. `key` belongs

@@ -11,14 +11,14 @@ use crate::error::{TillError, invalid, quoted};
 
 /// The ids of descriptions and images, by the text of their cells.
 #[derive(Default)]
-pub(super) struct Files {
+pub(super) struct MediaIds {
     pub(super) descriptions: BTreeMap<String, FileHash>,
     pub(super) images: BTreeMap<String, FileHash>,
 }
 
 /// Returns a product's value in one column. Any of the product's rows may set the value, but all
 /// that do must agree.
-fn agreed<T: PartialEq + Clone>(
+fn agreed_value<T: PartialEq + Clone>(
     rows: &[&(u64, Row)],
     what: &str,
     cell: fn(&Row) -> &Option<T>,
@@ -43,11 +43,11 @@ fn agreed<T: PartialEq + Clone>(
     }
 }
 
-fn details(
+fn merge_details(
     code: &str,
     rows: &[&(u64, Row)],
     known: Option<&Details>,
-    files: &Files,
+    files: &MediaIds,
 ) -> Result<Details, TillError> {
     let unnamed = || {
         invalid(
@@ -56,9 +56,9 @@ fn details(
             ROW_HINT,
         )
     };
-    let description = agreed(rows, "description", |row| &row.description)?
+    let description = agreed_value(rows, "description", |row| &row.description)?
         .map(|text| files.descriptions.get(&text).copied());
-    let images = agreed(rows, "image", |row| &row.images)?;
+    let images = agreed_value(rows, "image", |row| &row.images)?;
     let images = images.map(|all| {
         all.iter()
             .map(|name| files.images.get(name).copied().unwrap_or(FileHash([0; 32])))
@@ -67,15 +67,15 @@ fn details(
 
     Ok(Details {
         code: code.into(),
-        name: agreed(rows, "name", |row| &row.name)?
+        name: agreed_value(rows, "name", |row| &row.name)?
             .or(known.map(|known| known.name.clone()))
             .ok_or_else(unnamed)?,
-        category: agreed(rows, "category", |row| &row.category)?
+        category: agreed_value(rows, "category", |row| &row.category)?
             .unwrap_or_else(|| known.map_or("Other", |known| &known.category).into()),
-        attributes: agreed(rows, "attribute", |row| &row.attributes)?
+        attributes: agreed_value(rows, "attribute", |row| &row.attributes)?
             .or(known.map(|known| known.attributes.clone()))
             .unwrap_or_default(),
-        return_days: agreed(rows, "return period", |row| &row.return_days)?
+        return_days: agreed_value(rows, "return period", |row| &row.return_days)?
             .unwrap_or(known.map_or(DEFAULT_RETURN_DAYS, |known| known.return_days)),
         description: description.unwrap_or(known.and_then(|known| known.description)),
         images: images
@@ -85,7 +85,7 @@ fn details(
 }
 
 /// Returns a row's variant, and whether it differs from the listed one.
-fn variant(
+fn merge_variant(
     (line, row): &(u64, Row),
     known: Option<&OfferedVariant>,
 ) -> Result<(Variant, bool), TillError> {
@@ -128,7 +128,7 @@ fn variant(
 pub(super) fn plan(
     rows: &[(u64, Row)],
     current: &[Offer],
-    files: &Files,
+    files: &MediaIds,
 ) -> Result<(Vec<(u64, Listing)>, u64), TillError> {
     let by_code = BTreeMap::from_iter(
         current
@@ -166,10 +166,10 @@ pub(super) fn plan(
     for (code, rows) in products {
         let known = by_code.get(code).map(|offer| &offer.product);
         let line = rows[0].0;
-        let details = details(code, &rows, known.map(|known| &known.details), files)?;
+        let details = merge_details(code, &rows, known.map(|known| &known.details), files)?;
         let variants = rows
             .iter()
-            .map(|entry| variant(entry, by_sku.get(&entry.1.sku).map(|(_, known)| *known)));
+            .map(|entry| merge_variant(entry, by_sku.get(&entry.1.sku).map(|(_, known)| *known)));
         let (variants, changes): (Vec<_>, Vec<_>) = variants.collect::<Result<_, _>>()?;
 
         let new = variants

@@ -10,7 +10,7 @@ const CLEAN: &str = "sku,product,name,variant,price,stock,limit,cost\n\
 fn listings(file: &[u8], current: &[Offer]) -> Result<Vec<Listing>, String> {
     let read = Catalogue::read(file, &CatalogueColumns::default(), None, None);
     let planned = read
-        .and_then(|read| plan(&read.rows, current, &Files::default()))
+        .and_then(|read| plan(&read.rows, current, &MediaIds::default()))
         .map_err(|why| why.to_string())?;
     Ok(planned.0.into_iter().map(|(_, listing)| listing).collect())
 }
@@ -57,7 +57,7 @@ fn listed(listings: Vec<Listing>) -> Vec<Offer> {
 }
 
 #[test]
-fn saved_and_typed_forms_give_the_same_listings() {
+fn file_formats_give_the_same_listings() {
     let clean = listings(CLEAN.as_bytes(), &[]).unwrap();
     let prices = Vec::from_iter(
         clean
@@ -98,7 +98,7 @@ fn saved_and_typed_forms_give_the_same_listings() {
 }
 
 #[test]
-fn only_changes_are_sent_and_empty_cells_change_nothing() {
+fn plan_skips_unchanged_rows_and_empty_cells() {
     let current = listed(listings(CLEAN.as_bytes(), &[]).unwrap());
     assert_eq!(listings(CLEAN.as_bytes(), &current).unwrap(), []);
 
@@ -129,7 +129,7 @@ fn only_changes_are_sent_and_empty_cells_change_nothing() {
 }
 
 #[test]
-fn a_bad_row_is_reported_with_its_line_and_cause() {
+fn bad_row_is_reported_with_line_and_cause() {
     let current = listed(listings(CLEAN.as_bytes(), &[]).unwrap());
     let many: String = (0..31)
         .map(|number| format!("v{number},green,1\n"))
@@ -211,7 +211,7 @@ fn a_bad_row_is_reported_with_its_line_and_cause() {
 }
 
 #[test]
-fn a_listed_sku_is_never_skipped_as_a_total() {
+fn listed_sku_is_never_skipped_as_a_total() {
     let update = Catalogue::read(
         &b"sku,price\nSUM,7\n"[..],
         &CatalogueColumns::default(),
@@ -231,7 +231,7 @@ fn a_listed_sku_is_never_skipped_as_a_total() {
 }
 
 #[test]
-fn a_column_with_another_role_loses_its_own() {
+fn remapped_column_loses_its_default_role() {
     let columns = "sku=stock_code,name=description".parse().unwrap();
     let read = Catalogue::read(
         &b"stock_code,description,cost\n1,Globe,2\n"[..],

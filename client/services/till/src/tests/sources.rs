@@ -25,13 +25,13 @@ fn inspect(file: &[u8], change: impl FnOnce(&mut ExportOptions)) -> Result<Expor
         .map(|()| export)
 }
 
-fn net(file: &str, change: impl FnOnce(&mut ExportOptions)) -> Result<i64, String> {
+fn net_points(file: &str, change: impl FnOnce(&mut ExportOptions)) -> Result<i64, String> {
     inspect(file.as_bytes(), change)
         .map(|Export { totals, .. }| totals.points_awarded as i64 - totals.points_reversed as i64)
 }
 
 #[test]
-fn an_encoding_is_detected_or_named_as_uncertain() {
+fn encoding_is_detected_or_reported_as_uncertain() {
     use encoding_rs::{BIG5, GBK, SHIFT_JIS, WINDOWS_1251};
     let read = |file: &[u8], name: &str| {
         inspect(file, |options| options.file.encoding = name.parse().ok())
@@ -104,7 +104,7 @@ fn an_encoding_is_detected_or_named_as_uncertain() {
 }
 
 #[test]
-fn a_text_in_a_legacy_encoding_is_decoded_exactly_or_rejected() {
+fn legacy_encoding_is_decoded_exactly_or_rejected() {
     use encoding_rs::{BIG5, GBK, UTF_8, WINDOWS_1252};
     for (encoding, address) in [
         (GBK, "浙江省杭州市西湖区文三路138号\r\n东方大厦5楼 前台收"),
@@ -136,7 +136,7 @@ fn a_text_in_a_legacy_encoding_is_decoded_exactly_or_rejected() {
 }
 
 #[test]
-fn a_workbook_gives_the_sales_of_its_csv() {
+fn workbook_gives_the_same_sales_as_csv() {
     let workbook_with = |member: &str, merged: &str| {
         let text = |at, text| format!(r#"<c r="{at}" t="inlineStr"><is><t>{text}</t></is></c>"#);
         let header = [
@@ -219,7 +219,7 @@ fn a_workbook_gives_the_sales_of_its_csv() {
 }
 
 #[test]
-fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
+fn rows_give_expected_points_or_errors() {
     let items = "1,7,4,,Latte\n1,7,4,,Mocha\n1,7,4,,Cake";
     for (rows, lines, expected) in [
         (items, "", Err("differs in another column")),
@@ -259,7 +259,7 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
         ("1,7,１２．５\n2,--,9", "", Ok(12)),
         ("1,7,5k", "", Err("not a number")),
     ] {
-        let found = net(
+        let found = net_points(
             &format!("reference,member,amount,status,item\n{rows}"),
             |options| options.lines = lines.parse().ok(),
         );
@@ -273,7 +273,7 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
     }
 
     assert_eq!(
-        net(
+        net_points(
             "reference,member,amount,状态,原单号\n1,7,80,,\n2,7,50,退款成功,1",
             |_| ()
         ),
@@ -290,7 +290,7 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
 }
 
 #[test]
-fn the_built_in_profiles_read_their_exports() {
+fn built_in_profiles_read_their_exports() {
     for (name, file) in [
         (
             "woocommerce",
@@ -306,7 +306,7 @@ fn the_built_in_profiles_read_their_exports() {
         ),
     ] {
         assert_eq!(
-            net(file, |options| options.profile = profile(name)),
+            net_points(file, |options| options.profile = profile(name)),
             Ok(20),
             "{name}"
         );
@@ -320,7 +320,7 @@ fn the_built_in_profiles_read_their_exports() {
         ("id,customer_id,total\n1,7,5", "no column \"status\""),
     ] {
         assert!(
-            net(file, |options| options.profile = profile("woocommerce"))
+            net_points(file, |options| options.profile = profile("woocommerce"))
                 .unwrap_err()
                 .contains(cause)
         );
@@ -328,7 +328,7 @@ fn the_built_in_profiles_read_their_exports() {
 }
 
 #[test]
-fn the_built_in_profiles_read_their_webhooks() {
+fn built_in_profiles_read_their_webhooks() {
     let webhook = |name| {
         Webhook::new(
             profile(name),

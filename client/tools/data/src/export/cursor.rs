@@ -11,9 +11,9 @@ use wmall_proto::rpc::Condition;
 use super::destination::Destination;
 use super::error::ExportError;
 use super::gaps::ExportGap;
-use super::source::{Mark, Source};
+use super::source::{ExportSource, SourceMark};
 
-const CURSOR: &str = "export.json";
+const CURSOR_FILE: &str = "export.json";
 
 /// Whose events are exported. The validators apply the role of the client's token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,19 +27,19 @@ pub enum Scope {
 }
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Progress {
+pub(super) struct SourceProgress {
     /// All rows before this mark are written.
-    pub(super) done: Mark,
+    pub(super) done: SourceMark,
     /// The end of the part that is being written, and its number of rows.
-    pub(super) writing: Option<(Mark, u64)>,
+    pub(super) writing: Option<(SourceMark, u64)>,
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Cursor {
+pub(super) struct ExportCursor {
     format: u32,
     pub(super) chain: Hex,
     pub(super) scope: Scope,
-    pub(super) sources: BTreeMap<String, Progress>,
+    pub(super) sources: BTreeMap<String, SourceProgress>,
     /// Number of successor chains onto which the export has continued. Each restarts the block height.
     #[serde(default)]
     pub(super) successions: u32,
@@ -54,7 +54,7 @@ pub(super) struct Cursor {
     condition: Condition,
 }
 
-impl Cursor {
+impl ExportCursor {
     /// Opens the cursor of the chain `lineage[0]`, or of one of its predecessors.
     pub(super) async fn open(
         to: &Destination,
@@ -62,7 +62,7 @@ impl Cursor {
         scope: Scope,
     ) -> Result<Self, ExportError> {
         let chain = Hex(lineage[0]);
-        let (bytes, condition) = to.read(CURSOR).await?;
+        let (bytes, condition) = to.read(CURSOR_FILE).await?;
         let found = match bytes {
             Some(bytes) => Some(Self {
                 condition,
@@ -88,9 +88,9 @@ impl Cursor {
     }
 
     /// Returns a source's key in `sources`, which is also the prefix of its file names.
-    pub(super) fn name_of(&self, source: &Source) -> String {
+    pub(super) fn name_of(&self, source: &ExportSource) -> String {
         match source {
-            Source::Blocks | Source::History(..) if self.successions > 0 => {
+            ExportSource::Blocks | ExportSource::History(..) if self.successions > 0 => {
                 format!("{}.{}", source.name(), self.successions)
             }
             _ => source.name(),
@@ -99,10 +99,10 @@ impl Cursor {
 
     /// Returns the heights of the last fully exported block and of the last block that may be
     /// partly exported.
-    pub(super) fn heights(&self, sources: &[Source]) -> (u64, u64) {
+    pub(super) fn heights(&self, sources: &[ExportSource]) -> (u64, u64) {
         let by_height = sources
             .iter()
-            .filter(|source| !matches!(source, Source::Sales(_)));
+            .filter(|source| !matches!(source, ExportSource::Sales(_)));
         let progress = by_height.map(|source| {
             self.sources
                 .get(&self.name_of(source))
@@ -119,7 +119,7 @@ impl Cursor {
     }
 
     /// Continues the export on a successor of its chain.
-    pub(super) fn succeed(&mut self, chain: Hex) {
+    pub(super) fn switch_to_successor(&mut self, chain: Hex) {
         self.chain = chain;
         self.successions += 1;
         self.has_opening = false;
@@ -130,11 +130,11 @@ impl Cursor {
         }
     }
 
-    pub(super) async fn save(
+    pub(super) async fn save_progress(
         &mut self,
         to: &Destination,
-        source: &Source,
-        progress: Progress,
+        source: &ExportSource,
+        progress: SourceProgress,
     ) -> Result<(), ExportError> {
         self.sources.insert(self.name_of(source), progress);
         self.write(to).await
@@ -143,7 +143,7 @@ impl Cursor {
     pub(super) async fn write(&mut self, to: &Destination) -> Result<(), ExportError> {
         self.condition = to
             .write(
-                CURSOR,
+                CURSOR_FILE,
                 format!("{:#}\n", json!(self)).as_bytes(),
                 self.condition,
             )

@@ -11,7 +11,7 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use super::error::ExportError;
 
-const MAX_CURSOR: u64 = 16 << 20;
+const MAX_CURSOR_BYTES: u64 = 16 << 20;
 
 /// Where an export goes.
 #[derive(Clone)]
@@ -23,7 +23,7 @@ pub enum Destination {
     Bucket(Client, BucketName, String),
 }
 
-fn object(prefix: &str, name: &str) -> Result<ObjectName, ClientError> {
+fn object_name(prefix: &str, name: &str) -> Result<ObjectName, ClientError> {
     format!("{prefix}{name}").parse().map_err(|_| {
         RpcError::new(ErrorCode::BadRequest, "the prefix is invalid, or too long").into()
     })
@@ -74,7 +74,7 @@ impl Destination {
                 bytes => Ok((Some(bytes?), Condition::None)),
             },
             Self::Bucket(store, bucket, prefix) => Ok(store
-                .read_for_update(bucket, &object(prefix, name)?, MAX_CURSOR)
+                .read_for_update(bucket, &object_name(prefix, name)?, MAX_CURSOR_BYTES)
                 .await?),
         }
     }
@@ -98,7 +98,7 @@ impl Destination {
             }
             Self::Bucket(store, bucket, prefix) => {
                 let options = PutOptions {
-                    object: Some((bucket.clone(), object(prefix, name)?)),
+                    object: Some((bucket.clone(), object_name(prefix, name)?)),
                     condition,
                     ..PutOptions::default()
                 };

@@ -22,11 +22,11 @@ use wmall_client::{ChainClient, ChainError};
 use wmall_proto::rpc::Condition;
 
 pub use self::cursor::Scope;
-use self::cursor::{Cursor, Progress};
+use self::cursor::{ExportCursor, SourceProgress};
 pub use self::destination::Destination;
 pub use self::error::ExportError;
 pub use self::gaps::{ExportGap, GapKind};
-use self::source::Source;
+use self::source::ExportSource;
 use self::tables::OPENING_BALANCES;
 
 /// What one run has added.
@@ -46,16 +46,16 @@ pub struct Exported {
     pub opening_error: Option<String>,
 }
 
-async fn sources(chain: &ChainClient, scope: Scope) -> Result<Vec<Source>, ExportError> {
+async fn list_sources(chain: &ChainClient, scope: Scope) -> Result<Vec<ExportSource>, ExportError> {
     if let Scope::Account(account) = scope {
         return Ok(vec![
-            Source::History("account", Subject::Account(account.into())),
-            Source::History("scheduled", Subject::Scheduled(account.into())),
-            Source::Sales(account),
+            ExportSource::History("account", Subject::Account(account.into())),
+            ExportSource::History("scheduled", Subject::Scheduled(account.into())),
+            ExportSource::Sales(account),
         ]);
     }
 
-    let mut all = vec![Source::Blocks];
+    let mut all = vec![ExportSource::Blocks];
     let mut from = 0;
     loop {
         let page: Vec<Member> = chain.run_query(queries::Members { from }).await?;
@@ -63,7 +63,10 @@ async fn sources(chain: &ChainClient, scope: Scope) -> Result<Vec<Source>, Expor
             return Ok(all);
         };
         from = last.id.saturating_add(1);
-        all.extend(page.iter().map(|member| Source::Sales(member.account)));
+        all.extend(
+            page.iter()
+                .map(|member| ExportSource::Sales(member.account)),
+        );
     }
 }
 
@@ -80,9 +83,9 @@ pub async fn export(
 ) -> Result<Exported, ExportError> {
     let _lock = to.lock()?;
     let lineage = chain.lineage().await?;
-    let mut cursor = Cursor::open(to, &lineage, scope).await?;
-    let sources = sources(chain, scope).await?;
-    succession::move_on(chain, &lineage, &mut cursor, &sources).await?;
+    let mut cursor = ExportCursor::open(to, &lineage, scope).await?;
+    let sources = list_sources(chain, scope).await?;
+    succession::advance_to_current_chain(chain, &lineage, &mut cursor, &sources).await?;
 
     // The height refers to the chain on which the export began.
     let from_height = if cursor.successions > 0 {
@@ -119,7 +122,7 @@ pub async fn export(
     }
 
     for source in sources {
-        let is_by_time = matches!(source, Source::Sales(_));
+        let is_by_time = matches!(source, ExportSource::Sales(_));
         let until = [
             if is_by_time {
                 head.block_time_ms
@@ -128,13 +131,13 @@ pub async fn export(
             } + 1,
             0,
         ];
-        let start = Progress {
+        let start = SourceProgress {
             done: [if is_by_time { 0 } else { from_height }, 0],
             writing: None,
         };
 
         loop {
-            let Progress { done, writing } = cursor
+            let SourceProgress { done, writing } = cursor
                 .sources
                 .get(&cursor.name_of(&source))
                 .copied()
@@ -160,10 +163,10 @@ pub async fn export(
             // Record the range before writing, so that a rerun after a crash produces the same
             // files.
             cursor
-                .save(
+                .save_progress(
                     to,
                     &source,
-                    Progress {
+                    SourceProgress {
                         done,
                         writing: Some((part.end, part.tables.rows())),
                     },
@@ -182,10 +185,10 @@ pub async fn export(
             }
 
             cursor
-                .save(
+                .save_progress(
                     to,
                     &source,
-                    Progress {
+                    SourceProgress {
                         done: part.end,
                         writing: None,
                     },

@@ -13,27 +13,27 @@ const PART_BYTES: usize = 8 << 20;
 
 /// A position in a source: `[block height, index in the block]`, or `[closing time, order id]` for
 /// sales.
-pub(super) type Mark = [u64; 2];
+pub(super) type SourceMark = [u64; 2];
 
-pub(super) enum Source {
+pub(super) enum ExportSource {
     Blocks,
     History(&'static str, Subject),
     Sales(AccountId),
 }
 
 /// The rows from one mark up to another.
-pub(super) struct Part {
+pub(super) struct ExportPart {
     pub(super) tables: Tables,
-    pub(super) end: Mark,
+    pub(super) end: SourceMark,
 }
 
-impl Part {
+impl ExportPart {
     pub(super) fn is_full(&self) -> bool {
         self.tables.bytes() >= PART_BYTES
     }
 }
 
-impl Source {
+impl ExportSource {
     pub(super) fn name(&self) -> String {
         match self {
             Self::Blocks => "blocks".into(),
@@ -47,23 +47,23 @@ impl Source {
     pub(super) async fn read(
         &self,
         chain: &ChainClient,
-        from: Mark,
-        until: Mark,
+        from: SourceMark,
+        until: SourceMark,
         is_fixed: bool,
-    ) -> Result<Part, ChainError> {
-        let mut part = Part {
+    ) -> Result<ExportPart, ChainError> {
+        let mut part = ExportPart {
             tables: Tables::default(),
             end: from,
         };
-        let goes_on = |part: &Part| part.end < until && (is_fixed || !part.is_full());
+        let should_continue = |part: &ExportPart| part.end < until && (is_fixed || !part.is_full());
 
         match self {
             _ if from >= until => {}
             Self::Blocks => {
                 let read = chain.each_block(from[0].max(1)..=until[0] - 1, |block| {
-                    let mut sent = HashMap::new();
+                    let mut transactions = HashMap::new();
                     for batch in &block.batches {
-                        sent.extend(
+                        transactions.extend(
                             read_batch(&batch.payload)?
                                 .into_iter()
                                 .map(|one| (one.unsigned.id(), one.unsigned)),
@@ -75,19 +75,19 @@ impl Source {
                         part.tables.add_transaction(
                             PlaceView { height, index },
                             block.header.time.0,
-                            sent.get(&receipt.id),
+                            transactions.get(&receipt.id),
                             receipt,
                         );
                     }
 
                     part.end = [height + 1, 0];
-                    Ok(goes_on(&part))
+                    Ok(should_continue(&part))
                 });
                 read.await?;
             }
             Self::History(_, subject) => {
                 let mark = |place: PlaceView| [place.height, place.index.into()];
-                while goes_on(&part) {
+                while should_continue(&part) {
                     let page = chain
                         .history(
                             subject.clone(),
@@ -135,7 +135,7 @@ impl Source {
                         }
                         part.tables.add_order(closed_ms, &sale);
                         part.end = [closed_ms, sale.order.id + 1];
-                        goes_on(&part)
+                        should_continue(&part)
                     },
                 );
                 read.await?;

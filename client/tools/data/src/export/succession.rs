@@ -6,11 +6,11 @@ use wmall_client::{ChainClient, ChainError};
 use wmall_ledger::{AccountId, decode};
 use wmall_proto::rpc::Condition;
 
-use super::cursor::{Cursor, Scope};
+use super::cursor::{ExportCursor, Scope};
 use super::destination::Destination;
 use super::error::ExportError;
 use super::gaps::gaps_of;
-use super::source::Source;
+use super::source::ExportSource;
 use super::tables::Tables;
 
 /// Writes one part of the gaps or of the opening balances. A repeated call writes the same files.
@@ -28,11 +28,11 @@ async fn write_part(
 }
 
 /// Moves the cursor of an earlier chain on to the chain `lineage[0]`, and records the gaps.
-pub(super) async fn move_on(
+pub(super) async fn advance_to_current_chain(
     chain: &ChainClient,
     lineage: &[[u8; 32]],
-    cursor: &mut Cursor,
-    sources: &[Source],
+    cursor: &mut ExportCursor,
+    sources: &[ExportSource],
 ) -> Result<(), ExportError> {
     let current = Hex(lineage[0]);
     if cursor.chain == current {
@@ -48,7 +48,7 @@ pub(super) async fn move_on(
     gaps.extend(gaps_of(cursor.chain, cursor.heights(sources), inherited));
 
     cursor.gaps.extend(gaps);
-    cursor.succeed(current);
+    cursor.switch_to_successor(current);
     Ok(())
 }
 
@@ -84,7 +84,7 @@ async fn write_all_balances(
 /// Writes the gaps and the inherited balances, once for each successor. Returns the number of balances.
 pub(super) async fn write_opening(
     chain: &ChainClient,
-    cursor: &mut Cursor,
+    cursor: &mut ExportCursor,
     to: &Destination,
 ) -> Result<u64, ExportError> {
     if cursor.has_opening || chain.genesis().predecessor.is_none() {

@@ -26,7 +26,7 @@ fn timestamp(at_ms: u64) -> Option<String> {
 }
 
 /// Splits an action or an event into the name of its variant, and its fields as JSON text.
-fn variant(value: &Value) -> (Option<&str>, String) {
+fn split_variant(value: &Value) -> (Option<&str>, String) {
     match value
         .as_object()
         .filter(|fields| fields.len() == 1)
@@ -73,7 +73,7 @@ impl Tables {
         let (module, action) = unsigned
             .and_then(|unsigned| decode_act(&unsigned.body))
             .unzip();
-        let (name, fields) = variant(action.as_ref().unwrap_or(&Value::Null));
+        let (name, fields) = split_variant(action.as_ref().unwrap_or(&Value::Null));
         let row = json!({
             "transaction_id": id, "height": place.height, "position": place.index, "time": time,
             "sender": unsigned.map(|unsigned| unsigned.sender.address()), "module": module, "action": name, "fields": fields,
@@ -104,7 +104,7 @@ impl Tables {
                 ),
                 _ => {
                     let (module, data) = decode_event(event).unzip();
-                    let (name, fields) = variant(data.as_ref().unwrap_or(&Value::Null));
+                    let (name, fields) = split_variant(data.as_ref().unwrap_or(&Value::Null));
                     let row = json!({
                         "transaction_id": id, "time": time, "module": module, "topic": event.topic, "event": name, "fields": fields,
                     });

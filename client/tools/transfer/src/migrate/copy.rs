@@ -11,7 +11,7 @@ use super::snapshot::OldFile;
 use super::source::{OldCluster, error_of};
 use crate::error::{TransferCode, TransferError};
 
-pub(super) enum Copied {
+pub(super) enum CopyOutcome {
     /// The file was transferred. Contains its size in bytes.
     New(u64),
     /// The pool had the file already.
@@ -28,7 +28,7 @@ pub(super) async fn copy(
     new: &Client,
     file: &OldFile,
     staging: BucketName,
-) -> Result<Copied, TransferError> {
+) -> Result<CopyOutcome, TransferError> {
     let name = ObjectName::new(file.id.to_string()).map_err(TransferError::usage)?;
     let reference = Reference::Object {
         bucket: staging.clone(),
@@ -36,14 +36,14 @@ pub(super) async fn copy(
         modified_ms: 0,
     };
     let copied = match new.import(file.id, reference).await {
-        Ok(()) => Copied::Present,
+        Ok(()) => CopyOutcome::Present,
         Err(error) if error.code() == ErrorCode::NotFound => {
             transfer(old, new, file, (staging.clone(), name.clone())).await?
         }
         Err(error) => return Err(error.into()),
     };
 
-    if matches!(copied, Copied::New(_) | Copied::Present) {
+    if matches!(copied, CopyOutcome::New(_) | CopyOutcome::Present) {
         let report = new
             .verify(&Source::Object(staging, name), false, None)
             .await?;
@@ -66,11 +66,11 @@ async fn transfer(
     new: &Client,
     file: &OldFile,
     object: (BucketName, ObjectName),
-) -> Result<Copied, TransferError> {
+) -> Result<CopyOutcome, TransferError> {
     let expected = file.id;
     // A truncated download looks like a normal end of file, so commit only if the CID matches.
     let same_cid = move |found, _| {
-        let other = || {
+        let mismatch = || {
             RpcError::new(
                 ErrorCode::Changed,
                 format!("the downloaded bytes have a different CID, {found}"),
@@ -79,7 +79,7 @@ async fn transfer(
         if found == expected {
             Ok(())
         } else {
-            Err(ClientError::from(other()))
+            Err(ClientError::from(mismatch()))
         }
     };
 
@@ -103,12 +103,12 @@ async fn transfer(
     let output = output.map_err(|e| TransferError::local("cannot run the old binary", &e))?;
 
     match uploaded {
-        Ok(summary) => Ok(Copied::New(summary.size)),
+        Ok(summary) => Ok(CopyOutcome::New(summary.size)),
         Err(error) if error.code() != ErrorCode::Changed => Err(error.into()),
-        Err(error) if output.status.success() => Ok(Copied::Unreadable(error.to_string())),
+        Err(error) if output.status.success() => Ok(CopyOutcome::Unreadable(error.to_string())),
         Err(_) => Ok(match error_of(&output) {
-            why if Mark::NO_FILE_IN_FORMAT_1.is_on(&why) => Copied::Expired,
-            why => Copied::Unreadable(why),
+            why if Mark::NO_FILE_IN_FORMAT_1.is_on(&why) => CopyOutcome::Expired,
+            why => CopyOutcome::Unreadable(why),
         }),
     }
 }

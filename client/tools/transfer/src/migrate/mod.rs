@@ -32,11 +32,11 @@ use wmall_runtime::ScratchFolder;
 use wmall_runtime::clock::now_ms;
 
 use crate::error::TransferError;
-use copy::Copied;
-use report::Report;
+use copy::CopyOutcome;
+use report::MigrationReport;
 use snapshot::{OldBucket, OldFile, OldPool, Snapshot};
-use source::{OldCluster, unreadable};
-use tasks::for_each;
+use source::{OldCluster, snapshot_error};
+use tasks::for_each_concurrent;
 
 pub use report::{MigrationEvent, MigrationSummary};
 
@@ -81,8 +81,9 @@ pub async fn migrate(
         config: options.old_config,
     };
     let snapshot = old.snapshot(&scratch.path().join("before")).await?;
-    let mut report = Report::count(&snapshot, now_ms(), options.skip_unreadable, on_event)
-        .map_err(unreadable)?;
+    let mut report =
+        MigrationReport::from_snapshot(&snapshot, now_ms(), options.skip_unreadable, on_event)
+            .map_err(snapshot_error)?;
 
     let migration = Migration::new(old, client, snapshot)?;
     let Migration {
@@ -126,8 +127,8 @@ pub async fn migrate(
 
 fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(), TransferError> {
     let cutoff_ms = now_ms() + CLOCK_SLACK_MS;
-    if before.digest(cutoff_ms).map_err(unreadable)?
-        == after.digest(cutoff_ms).map_err(unreadable)?
+    if before.digest(cutoff_ms).map_err(snapshot_error)?
+        == after.digest(cutoff_ms).map_err(snapshot_error)?
     {
         return Ok(());
     }
@@ -143,9 +144,9 @@ fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(
 /// chunk as a file, and there is no record of which ones were really uploaded as files.
 fn warn_of_derived_files(
     snapshot: &Snapshot,
-    report: &mut Report<'_>,
+    report: &mut MigrationReport<'_>,
 ) -> Result<(), TransferError> {
-    let count = snapshot.derived_files().map_err(unreadable)?;
+    let count = snapshot.derived_files().map_err(snapshot_error)?;
     if count > 0 {
         report.emit(MigrationEvent::Warning(format!("the old cluster's metadata was rebuilt, so it serves {count} chunks of other files under CIDs of \
              their own; those CIDs are not migrated unless you `get` and `put` them"
@@ -156,8 +157,8 @@ fn warn_of_derived_files(
 
 impl Migration {
     fn new(old: OldCluster, new: Client, snapshot: Snapshot) -> Result<Self, TransferError> {
-        let pools = snapshot.pools().map_err(unreadable)?;
-        let buckets = snapshot.buckets().map_err(unreadable)?;
+        let pools = snapshot.pools().map_err(snapshot_error)?;
+        let buckets = snapshot.buckets().map_err(snapshot_error)?;
 
         let mut staging = BTreeMap::new();
         for pool in &pools {
@@ -205,7 +206,7 @@ impl Migration {
 
     /// Rejects a new cluster whose feature level is too low, or whose existing buckets or users conflict with
     /// the old cluster's.
-    async fn check_target(&self, report: &mut Report<'_>) -> Result<(), TransferError> {
+    async fn check_target(&self, report: &mut MigrationReport<'_>) -> Result<(), TransferError> {
         let mut status = self.new.status().await?;
         // A cluster that has just been created is at level 0 until its first leader has set one.
         for _ in 0..100 {
@@ -258,23 +259,23 @@ impl Migration {
                 .iter()
                 .any(|known| known.id == new.pool && known.name == *pool)
             {
-                report.conflict(format!(
+                report.add_problem(format!(
                     "bucket {} already exists in the new cluster, but not in pool {pool}",
                     old.name
                 ))?;
             } else if !is_resumed && new.objects != 0 && new.objects != old.objects {
-                report.conflict(format!(
+                report.add_problem(format!(
                     "bucket {} already exists in the new cluster, with different objects",
                     old.name
                 ))?;
             } else if new.rules != old.rules && new.rules != BucketRules::default() {
-                report.conflict(format!(
+                report.add_problem(format!(
                     "bucket {} already exists in the new cluster, with different rules",
                     old.name
                 ))?;
             } else if new.rules.retention_ms > 0 && new.objects < old.objects && !report.may_skip()
             {
-                report.conflict(format!(
+                report.add_problem(format!(
                     "bucket {} already has a retention period in the new cluster, so it accepts no imports",
                     old.name
                 ))?;
@@ -282,12 +283,12 @@ impl Migration {
         }
 
         let users = self.new.users().await?;
-        for old in self.snapshot.users().map_err(unreadable)? {
+        for old in self.snapshot.users().map_err(snapshot_error)? {
             if users.iter().any(|new| {
                 new.name == old.name && !new.scopes.is_empty() && new.scopes != old.scopes
             }) {
                 let name = old.name;
-                report.conflict(format!(
+                report.add_problem(format!(
                     "user {name} has different scopes in the new cluster; clear them with `wmall user set \
                      {name}`"
                 ))?;
@@ -342,7 +343,11 @@ impl Migration {
         Ok(())
     }
 
-    async fn copy_files(&self, jobs: usize, report: &mut Report<'_>) -> Result<(), TransferError> {
+    async fn copy_files(
+        &self,
+        jobs: usize,
+        report: &mut MigrationReport<'_>,
+    ) -> Result<(), TransferError> {
         report.emit(MigrationEvent::Copying {
             bytes: report.summary.bytes,
         });
@@ -364,24 +369,24 @@ impl Migration {
             }
         };
 
-        let finish = |(file, outcomes): (OldFile, Vec<Copied>)| {
+        let finish = |(file, outcomes): (OldFile, Vec<CopyOutcome>)| {
             report.emit(MigrationEvent::Copied {
                 bytes: file.size * file.pools.len() as u64,
             });
             for outcome in outcomes {
                 match outcome {
-                    Copied::New(bytes) => report.summary.copied_bytes += bytes,
+                    CopyOutcome::New(bytes) => report.summary.copied_bytes += bytes,
                     // A file that a user removed, rather than one that expired, is detected by the second
                     // snapshot.
-                    Copied::Present | Copied::Expired => {}
-                    Copied::Unreadable(why) => return report.unreadable_file(file.id, &why),
+                    CopyOutcome::Present | CopyOutcome::Expired => {}
+                    CopyOutcome::Unreadable(why) => return report.unreadable_file(file.id, &why),
                 }
             }
             Ok(())
         };
 
-        for_each(
-            self.snapshot.files().map_err(unreadable)?,
+        for_each_concurrent(
+            self.snapshot.files().map_err(snapshot_error)?,
             jobs,
             start,
             finish,
@@ -391,13 +396,13 @@ impl Migration {
 
     /// Compares each bucket's object count with the old cluster's. All old objects have been imported by now,
     /// so a higher count means that the bucket also contains other objects.
-    async fn check_counts(&self, report: &mut Report<'_>) -> Result<(), TransferError> {
+    async fn check_counts(&self, report: &mut MigrationReport<'_>) -> Result<(), TransferError> {
         let found = self.new_buckets().await?;
         for OldBucket { name, objects, .. } in &self.buckets {
             let expected = objects.saturating_sub(report.omitted.get(name).copied().unwrap_or(0));
             let found = found.get(name).map_or(0, |bucket| bucket.objects);
             if found != expected {
-                report.conflict(format!(
+                report.add_problem(format!(
                     "bucket {name} has {found} objects in the new cluster instead of {expected}; compare `wmall ls` \
                      on both, and `wmall rm --purge` the extra ones"
                 ))?;
@@ -408,7 +413,7 @@ impl Migration {
     }
 
     async fn apply_rules(&self) -> Result<(), TransferError> {
-        for user in self.snapshot.users().map_err(unreadable)? {
+        for user in self.snapshot.users().map_err(snapshot_error)? {
             self.new.set_scopes(user).await?;
         }
 
@@ -441,7 +446,8 @@ impl Migration {
                     let bucket = bucket.clone();
                     async move { Ok(new.remove(bucket, name, Condition::None, false).await?) }
                 };
-                for_each(page.into_iter().map(|entry| Ok(entry.name)), 32, remove, Ok).await?;
+                for_each_concurrent(page.into_iter().map(|entry| Ok(entry.name)), 32, remove, Ok)
+                    .await?;
             }
 
             self.new.remove_bucket(bucket.clone(), true).await?;

@@ -7,15 +7,15 @@ use wmall_proto::file::{ObjectRecord, TrashRecord};
 use wmall_proto::rpc::Reference;
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
 
-use super::report::Report;
-use super::snapshot::{Named, Snapshot, is_pinned};
-use super::source::unreadable;
-use super::tasks::for_each;
+use super::report::MigrationReport;
+use super::snapshot::{NamedRecord, Snapshot, is_pinned};
+use super::source::snapshot_error;
+use super::tasks::for_each_concurrent;
 use crate::error::TransferError;
 
 /// Number of concurrent imports. The leader commits imports that arrive together in one log entry.
 const CONCURRENCY: usize = 32;
-const PAGE: u32 = 1000;
+const PAGE_SIZE: u32 = 1000;
 
 /// Imports one reference. Returns `false` if its file was not copied.
 async fn import(new: &Client, file: FileId, reference: Reference) -> Result<bool, ClientError> {
@@ -28,7 +28,7 @@ async fn import(new: &Client, file: FileId, reference: Reference) -> Result<bool
 pub(super) async fn import_objects(
     new: &Client,
     snapshot: &Snapshot,
-    report: &mut Report<'_>,
+    report: &mut MigrationReport<'_>,
 ) -> Result<(), TransferError> {
     let start = |(
         bucket,
@@ -36,7 +36,7 @@ pub(super) async fn import_objects(
         ObjectRecord {
             file, modified_ms, ..
         },
-    ): Named<ObjectRecord>| {
+    ): NamedRecord<ObjectRecord>| {
         let new = new.clone();
         async move {
             let reference = Reference::Object {
@@ -48,11 +48,14 @@ pub(super) async fn import_objects(
         }
     };
 
-    let finish = |(outcome, (bucket, name, file)): (Result<bool, ClientError>, Named<FileId>)| {
+    let finish = |(outcome, (bucket, name, file)): (
+        Result<bool, ClientError>,
+        NamedRecord<FileId>,
+    )| {
         match outcome {
         Ok(true) => Ok(()),
         Ok(false) => report.omit_object(bucket, &name, file),
-        Err(error) if error.code() == ErrorCode::PreconditionFailed => report.conflict(format!(
+        Err(error) if error.code() == ErrorCode::PreconditionFailed => report.add_problem(format!(
             "{bucket}/{name} has different content in the new cluster; remove it there with `wmall rm \
              --purge`"
         )),
@@ -60,8 +63,8 @@ pub(super) async fn import_objects(
     }
     };
 
-    for_each(
-        snapshot.objects().map_err(unreadable)?,
+    for_each_concurrent(
+        snapshot.objects().map_err(snapshot_error)?,
         CONCURRENCY,
         start,
         finish,
@@ -74,7 +77,7 @@ pub(super) async fn import_pins(
     snapshot: &Snapshot,
     now_ms: u64,
 ) -> Result<(), TransferError> {
-    let files = snapshot.files().map_err(unreadable)?;
+    let files = snapshot.files().map_err(snapshot_error)?;
     let pinned = files.filter(|file| {
         file.as_ref()
             .map_or(true, |file| is_pinned(file.pin, now_ms))
@@ -84,7 +87,7 @@ pub(super) async fn import_pins(
         let new = new.clone();
         async move { Ok(import(&new, file.id, Reference::Pin(file.pin)).await?) }
     };
-    for_each(pinned, CONCURRENCY, start, |_| Ok(())).await
+    for_each_concurrent(pinned, CONCURRENCY, start, |_| Ok(())).await
 }
 
 pub(super) async fn import_removed(
@@ -92,13 +95,13 @@ pub(super) async fn import_removed(
     snapshot: &Snapshot,
     now_ms: u64,
 ) -> Result<(), TransferError> {
-    let mut records = snapshot.removed().map_err(unreadable)?.peekable();
+    let mut records = snapshot.removed().map_err(snapshot_error)?.peekable();
     // Import the versions of one name in order, so that `undelete` restores the same version as in the old
     // cluster.
-    let by_name = std::iter::from_fn(|| -> Option<io::Result<Named<Vec<TrashRecord>>>> {
+    let by_name = std::iter::from_fn(|| -> Option<io::Result<NamedRecord<Vec<TrashRecord>>>> {
         Some(records.next()?.map(|(bucket, name, first)| {
             let is_same =
-                |next: &io::Result<Named<_>>| matches!(next, Ok((b, n, _)) if *b == bucket && *n == name);
+                |next: &io::Result<NamedRecord<_>>| matches!(next, Ok((b, n, _)) if *b == bucket && *n == name);
             let later = std::iter::from_fn(|| records.next_if(is_same)?.ok()).map(|(_, _, record)| record);
             let versions =
                 std::iter::once(first).chain(later).filter(|record| record.due_ms > now_ms).collect();
@@ -107,15 +110,15 @@ pub(super) async fn import_removed(
     });
 
     let start = |versions| import_versions(new.clone(), versions);
-    for_each(by_name, CONCURRENCY, start, Ok).await
+    for_each_concurrent(by_name, CONCURRENCY, start, Ok).await
 }
 
 /// Imports the versions of one name that an earlier run has not imported.
 async fn import_versions(
     new: Client,
-    (bucket, name, versions): Named<Vec<TrashRecord>>,
+    (bucket, name, versions): NamedRecord<Vec<TrashRecord>>,
 ) -> Result<(), TransferError> {
-    let mut present = versions_of(&new, &bucket, &name).await?;
+    let mut present = removed_versions(&new, &bucket, &name).await?;
     for record in versions {
         if let Some(index) = present.iter().position(|known| *known == record) {
             present.swap_remove(index);
@@ -148,7 +151,7 @@ async fn import_versions(
     Ok(())
 }
 
-async fn versions_of(
+async fn removed_versions(
     new: &Client,
     bucket: &BucketName,
     name: &ObjectName,
@@ -158,7 +161,7 @@ async fn versions_of(
     loop {
         // A name sorts before all longer names that start with it.
         let (page, more) = new
-            .trash(bucket.clone(), name.to_string(), after, PAGE)
+            .trash(bucket.clone(), name.to_string(), after, PAGE_SIZE)
             .await?;
         after = page
             .last()

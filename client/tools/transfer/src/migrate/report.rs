@@ -52,7 +52,7 @@ pub struct MigrationSummary {
 }
 
 /// The summary and the problems of a running migration.
-pub(super) struct Report<'a> {
+pub(super) struct MigrationReport<'a> {
     pub(super) summary: MigrationSummary,
     on_event: &'a mut dyn FnMut(MigrationEvent),
     /// Files that the operator allows to be skipped. Each is listed explicitly, so that an outage cannot
@@ -63,9 +63,9 @@ pub(super) struct Report<'a> {
     pub(super) omitted: BTreeMap<BucketName, u64>,
 }
 
-impl<'a> Report<'a> {
+impl<'a> MigrationReport<'a> {
     /// Starts a report by counting the snapshot's content.
-    pub(super) fn count(
+    pub(super) fn from_snapshot(
         snapshot: &Snapshot,
         now_ms: u64,
         may_skip: Vec<FileId>,
@@ -110,7 +110,7 @@ impl<'a> Report<'a> {
     }
 
     /// Reports a problem that keeps the migration from finishing. The run continues, to find the others.
-    pub(super) fn conflict(&mut self, problem: String) -> Result<(), TransferError> {
+    pub(super) fn add_problem(&mut self, problem: String) -> Result<(), TransferError> {
         self.emit(MigrationEvent::Problem(problem));
         self.problems += 1;
         if self.problems < MAX_PROBLEMS {
@@ -122,7 +122,7 @@ impl<'a> Report<'a> {
 
     pub(super) fn unreadable_file(&mut self, file: FileId, why: &str) -> Result<(), TransferError> {
         if !self.may_skip.contains(&file) {
-            return self.conflict(format!(
+            return self.add_problem(format!(
                 "the old cluster cannot read {file}: {why} (if the file is permanently lost, add \
                  --skip-unreadable {file})"
             ));
@@ -142,7 +142,7 @@ impl<'a> Report<'a> {
         if self.may_skip.contains(&file) {
             self.emit(MigrationEvent::Skipped(format!("object {bucket}/{name}")));
         } else {
-            self.conflict(format!("the file of {bucket}/{name} was not copied"))?;
+            self.add_problem(format!("the file of {bucket}/{name} was not copied"))?;
         }
         *self.omitted.entry(bucket).or_default() += 1;
         Ok(())

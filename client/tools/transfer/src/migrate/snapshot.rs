@@ -17,8 +17,8 @@ use wmall_proto::{BucketName, FileId, NodeName, ObjectName, PoolName, Scheme, co
 const MAGIC: &[u8] = b"WMALLSNP";
 const VERSION: u32 = 3;
 /// End marker, stored in place of a key length after the last key-value pair.
-const END: u32 = u32::MAX;
-const MAX_FIELD: u32 = 64 << 20;
+const END_MARKER: u32 = u32::MAX;
+const MAX_FIELD_BYTES: u32 = 64 << 20;
 
 #[derive(Decode)]
 enum StoredScheme {
@@ -79,8 +79,8 @@ pub(super) struct OldFile {
 }
 
 /// A record with the bucket and the name that it is stored under.
-pub(super) type Named<T> = (BucketName, ObjectName, T);
-type Pair = (Vec<u8>, Vec<u8>);
+pub(super) type NamedRecord<T> = (BucketName, ObjectName, T);
+type KeyValue = (Vec<u8>, Vec<u8>);
 
 /// A snapshot file whose checksum has been verified.
 pub(super) struct Snapshot {
@@ -108,14 +108,14 @@ fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {
     reader.read_exact(&mut bytes).map(|()| bytes)
 }
 
-fn read_pair(reader: &mut impl Read) -> io::Result<Option<Pair>> {
+fn read_pair(reader: &mut impl Read) -> io::Result<Option<KeyValue>> {
     let key_length = u32::from_le_bytes(read_array(reader)?);
-    if key_length == END {
+    if key_length == END_MARKER {
         return Ok(None);
     }
 
     let value_length = u32::from_le_bytes(read_array(reader)?);
-    if key_length.max(value_length) > MAX_FIELD {
+    if key_length.max(value_length) > MAX_FIELD_BYTES {
         return Err(invalid("a record is too long"));
     }
 
@@ -127,7 +127,7 @@ fn read_pair(reader: &mut impl Read) -> io::Result<Option<Pair>> {
 }
 
 /// Splits a key of the form `BUCKET\0NAME`, and attaches both names to `record`.
-fn named<T>(key: &[u8], record: T) -> io::Result<Named<T>> {
+fn named<T>(key: &[u8], record: T) -> io::Result<NamedRecord<T>> {
     let names = std::str::from_utf8(key)
         .ok()
         .and_then(|key| key.split_once('\0'));
@@ -139,7 +139,7 @@ fn named<T>(key: &[u8], record: T) -> io::Result<Named<T>> {
     ))
 }
 
-fn object((file, size, modified_ms): StoredObject) -> ObjectRecord {
+fn object_record((file, size, modified_ms): StoredObject) -> ObjectRecord {
     ObjectRecord {
         file: FileId(file),
         size,
@@ -269,21 +269,21 @@ impl Snapshot {
 
     pub(super) fn objects(
         &self,
-    ) -> io::Result<impl Iterator<Item = io::Result<Named<ObjectRecord>>> + use<>> {
-        self.records(b'o', |key, value| named(key, object(decode(value)?)))
+    ) -> io::Result<impl Iterator<Item = io::Result<NamedRecord<ObjectRecord>>> + use<>> {
+        self.records(b'o', |key, value| named(key, object_record(decode(value)?)))
     }
 
     /// Iterates over the removed versions. The versions of one name are ordered oldest first.
     pub(super) fn removed(
         &self,
-    ) -> io::Result<impl Iterator<Item = io::Result<Named<TrashRecord>>> + use<>> {
+    ) -> io::Result<impl Iterator<Item = io::Result<NamedRecord<TrashRecord>>> + use<>> {
         self.records(b'x', |key, value| {
             let (stored, removed_ms, due_ms): StoredTrash = decode(value)?;
             // The key ends with a zero byte and the version number.
             named(
                 &key[..key.len().saturating_sub(9)],
                 TrashRecord {
-                    object: object(stored),
+                    object: object_record(stored),
                     removed_ms,
                     due_ms,
                 },

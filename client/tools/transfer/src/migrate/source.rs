@@ -76,15 +76,17 @@ impl OldCluster {
             ));
         }
 
-        Snapshot::open(path).map_err(unreadable)?.ok_or_else(|| {
-            TransferError::usage(
-                "the cluster in --old-config does not run the first release (format 1)",
-            )
-            .hint("later releases are upgraded in place: `wmall upgrade preflight`")
-        })
+        Snapshot::open(path)
+            .map_err(snapshot_error)?
+            .ok_or_else(|| {
+                TransferError::usage(
+                    "the cluster in --old-config does not run the first release (format 1)",
+                )
+                .hint("later releases are upgraded in place: `wmall upgrade preflight`")
+            })
     }
 }
 
-pub(super) fn unreadable(error: std::io::Error) -> TransferError {
+pub(super) fn snapshot_error(error: std::io::Error) -> TransferError {
     TransferError::local("cannot read the old cluster's snapshot", &error)
 }

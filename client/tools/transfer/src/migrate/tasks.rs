@@ -5,12 +5,12 @@ use std::io;
 use tokio::task::JoinSet;
 use wmall_tasks::SpawnBoxed;
 
-use super::source::unreadable;
+use super::source::snapshot_error;
 use crate::error::TransferError;
 
 /// Runs `start` for every item, at most `limit` at a time, and passes each result to `finish`. The first error
 /// cancels the rest.
-pub(super) async fn for_each<
+pub(super) async fn for_each_concurrent<
     I,
     T: Send + 'static,
     F: Future<Output = Result<T, TransferError>> + Send + 'static,
@@ -26,7 +26,7 @@ pub(super) async fn for_each<
         while running.len() < limit
             && let Some(item) = items.next()
         {
-            running.spawn_boxed(start(item.map_err(unreadable)?));
+            running.spawn_boxed(start(item.map_err(snapshot_error)?));
         }
 
         let Some(joined) = running.join_next().await else {

@@ -9,24 +9,24 @@ use wmall_proto::ErrorCode;
 use wmall_proto::ObjectName;
 use wmall_proto::file::ObjectRecord;
 
-use super::job::Job;
-use super::walk::{Local, Walk};
+use super::job::TransferJob;
+use super::walk::{DirectoryWalk, LocalEntry};
 use crate::error::TransferError;
 
 /// Number of entries per listing request, and per message from the thread that walks the directory.
-const PAGE: usize = 1000;
+const PAGE_SIZE: usize = 1000;
 
 /// Lists the objects under the job's prefix that match the job's filter. Names are relative to the
 /// prefix.
-pub(super) struct Objects {
-    job: Arc<Job>,
+pub(super) struct RemoteObjects {
+    job: Arc<TransferJob>,
     page: VecDeque<(String, ObjectRecord)>,
     after: Option<ObjectName>,
     more: bool,
 }
 
-impl Objects {
-    pub(super) fn new(job: &Arc<Job>) -> Self {
+impl RemoteObjects {
+    pub(super) fn new(job: &Arc<TransferJob>) -> Self {
         Self {
             job: job.clone(),
             page: VecDeque::new(),
@@ -37,7 +37,7 @@ impl Objects {
 
     /// Returns whether another object follows.
     pub(super) async fn has_next(&mut self) -> Result<bool, TransferError> {
-        let Job {
+        let TransferJob {
             client,
             remote,
             filter,
@@ -50,7 +50,7 @@ impl Objects {
                     remote.bucket.clone(),
                     remote.prefix.clone(),
                     self.after.take(),
-                    PAGE as u32,
+                    PAGE_SIZE as u32,
                 )
                 .await?;
             self.after = entries.last().map(|entry| entry.name.clone());
@@ -77,20 +77,20 @@ impl Objects {
 }
 
 /// The files of the job's directory, read ahead by a thread.
-pub(super) struct Files {
+pub(super) struct LocalFiles {
     /// Pages from the thread. An empty page marks the end.
-    pages: Option<mpsc::Receiver<VecDeque<(String, Local)>>>,
-    page: VecDeque<(String, Local)>,
+    pages: Option<mpsc::Receiver<VecDeque<(String, LocalEntry)>>>,
+    page: VecDeque<(String, LocalEntry)>,
 }
 
-impl Files {
-    pub(super) fn new(job: &Arc<Job>) -> Self {
+impl LocalFiles {
+    pub(super) fn new(job: &Arc<TransferJob>) -> Self {
         let (sender, pages) = mpsc::channel(1);
         let job = job.clone();
         drop(wmall_tasks::blocking(move || {
-            let mut walk = Walk::new(&job.directory, &job.filter);
+            let mut walk = DirectoryWalk::new(&job.directory, &job.filter);
             while sender
-                .blocking_send(walk.by_ref().take(PAGE).collect())
+                .blocking_send(walk.by_ref().take(PAGE_SIZE).collect())
                 .is_ok()
             {}
         }));
@@ -113,34 +113,34 @@ impl Files {
         Ok(!self.page.is_empty())
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<(String, Local)>, TransferError> {
+    pub(super) async fn next(&mut self) -> Result<Option<(String, LocalEntry)>, TransferError> {
         self.has_next().await?;
         Ok(self.page.pop_front())
     }
 }
 
 /// A name with its local entry and its remote object, at least one of which exists.
-pub(super) struct Pair {
+pub(super) struct EntryPair {
     pub(super) name: String,
-    pub(super) local: Option<Local>,
+    pub(super) local: Option<LocalEntry>,
     pub(super) remote: Option<ObjectRecord>,
 }
 
 /// Merges the local and remote listings by name.
 pub(super) struct Comparison {
-    pub(super) files: Files,
-    pub(super) objects: Objects,
+    pub(super) files: LocalFiles,
+    pub(super) objects: RemoteObjects,
 }
 
 impl Comparison {
-    pub(super) fn new(job: &Arc<Job>) -> Self {
+    pub(super) fn new(job: &Arc<TransferJob>) -> Self {
         Self {
-            files: Files::new(job),
-            objects: Objects::new(job),
+            files: LocalFiles::new(job),
+            objects: RemoteObjects::new(job),
         }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<Pair>, TransferError> {
+    pub(super) async fn next(&mut self) -> Result<Option<EntryPair>, TransferError> {
         self.files.has_next().await?;
         self.objects.has_next().await?;
 
@@ -160,7 +160,7 @@ impl Comparison {
         let remote = objects
             .pop_front_if(|(own, _)| *own == name)
             .map(|(_, record)| record);
-        Ok(Some(Pair {
+        Ok(Some(EntryPair {
             name,
             local,
             remote,
@@ -170,23 +170,23 @@ impl Comparison {
 
 /// A set of paths, which tells whether a later path lies below one of them. Paths must come in sorted order.
 #[derive(Default)]
-pub(super) struct Parents(Vec<String>);
+pub(super) struct AncestorSet(Vec<String>);
 
-impl Parents {
+impl AncestorSet {
     pub(super) fn add(&mut self, path: &str) {
         self.0.retain(|earlier| path.starts_with(earlier));
         self.0.push(path.into());
     }
 
-    /// Like [`Self::above`], but also removes the ancestor from the set.
-    pub(super) fn take_above(&mut self, path: &str) -> Option<String> {
-        let parent = self.above(path)?.to_string();
+    /// Like [`Self::ancestor_of`], but also removes the ancestor from the set.
+    pub(super) fn take_ancestor_of(&mut self, path: &str) -> Option<String> {
+        let parent = self.ancestor_of(path)?.to_string();
         self.0.retain(|other| *other != parent);
         Some(parent)
     }
 
     /// Returns an ancestor of `path` that is in the set.
-    pub(super) fn above(&self, path: &str) -> Option<&str> {
+    pub(super) fn ancestor_of(&self, path: &str) -> Option<&str> {
         let is_above = |parent: &&String| {
             let is_directory = parent.is_empty() || parent.ends_with('/');
             path.strip_prefix(*parent)
@@ -201,10 +201,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_parent_is_remembered_across_the_names_that_sort_between() {
-        let mut parents = Parents::default();
+    fn ancestor_is_kept_across_intervening_names() {
+        let mut parents = AncestorSet::default();
         let mut above = |path: &str| {
-            let found = parents.above(path).map(String::from);
+            let found = parents.ancestor_of(path).map(String::from);
             parents.add(path);
             found.unwrap_or_default()
         };

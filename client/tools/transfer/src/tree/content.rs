@@ -13,23 +13,23 @@ use wmall_proto::{ChunkId, FileId};
 
 /// How long a file must stay unchanged before it is read. Longer than the granularity of file times, and than the
 /// pauses between the writes of one update.
-const SETTLE: Duration = Duration::from_millis(500);
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// How long after a change a file's times are not trusted. Writes through a memory map update them only once
 /// between two writebacks, which Linux starts after 30 seconds.
-const RECENT: Duration = Duration::from_secs(60);
+const RECENT_WINDOW: Duration = Duration::from_secs(60);
 /// Bytes hashed at a time.
 const BUFFER_BYTES: u64 = 256 << 10;
 
 /// The attributes that change when a file is written. Unlike the modification time, the change time cannot be
 /// set back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Stamp {
+pub(super) struct FileStamp {
     pub(super) size: u64,
     inode: u64,
     changed: SystemTime,
 }
 
-impl Stamp {
+impl FileStamp {
     pub(super) fn of(metadata: &Metadata) -> Self {
         let since_epoch =
             Duration::new(metadata.ctime().max(0) as u64, metadata.ctime_nsec() as u32);
@@ -47,12 +47,12 @@ impl Stamp {
 
     /// Returns how much longer the file must stay unchanged before it is read.
     pub(super) fn time_to_settle(&self) -> Duration {
-        SETTLE.saturating_sub(self.age())
+        SETTLE_TIME.saturating_sub(self.age())
     }
 
     /// Returns whether the file may still change without a change of its stamp.
     pub(super) fn is_recent(&self) -> bool {
-        self.age() < RECENT
+        self.age() < RECENT_WINDOW
     }
 
     pub(super) fn still_describes(&self, file: &File) -> io::Result<bool> {
@@ -73,20 +73,20 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 
 /// Computes the CID of the file's first `size` bytes, sealed with `keys` if they are given, and
 /// rewinds the file. Returns `None` if the file is shorter.
-pub(super) fn cid(
+pub(super) fn file_cid(
     mut file: &File,
     size: u64,
     chunk_size: u32,
     keys: Option<SealKeys>,
 ) -> io::Result<Option<FileId>> {
     let cid = match keys {
-        Some(keys) => cid_of(keys.reader(file.take(size))?, sealed_size(size), chunk_size),
-        None => cid_of(file, size, chunk_size),
+        Some(keys) => stream_cid(keys.reader(file.take(size))?, sealed_size(size), chunk_size),
+        None => stream_cid(file, size, chunk_size),
     };
     file.rewind().and(cid)
 }
 
-fn cid_of(mut stored: impl Read, size: u64, chunk_size: u32) -> io::Result<Option<FileId>> {
+fn stream_cid(mut stored: impl Read, size: u64, chunk_size: u32) -> io::Result<Option<FileId>> {
     let mut chunks = Vec::new();
     let mut buffer = vec![0; size.min(BUFFER_BYTES) as usize];
     let mut left = size;
@@ -115,7 +115,7 @@ fn cid_of(mut stored: impl Read, size: u64, chunk_size: u32) -> io::Result<Optio
 }
 
 /// Reads a whole file. Returns `None` if it no longer matches `stamp`, or changed while it was read.
-pub(super) fn read_stable(path: &Path, stamp: Stamp) -> io::Result<Option<Vec<u8>>> {
+pub(super) fn read_stable(path: &Path, stamp: FileStamp) -> io::Result<Option<Vec<u8>>> {
     let file = open(path)?;
     let read = || {
         let mut content = Vec::with_capacity(stamp.size as usize + 1);
@@ -125,9 +125,9 @@ pub(super) fn read_stable(path: &Path, stamp: Stamp) -> io::Result<Option<Vec<u8
 
     let content = read()?;
     // A recently changed file can change again without a new stamp, so read it twice.
-    let repeats = !stamp.is_recent() || read()? == content;
+    let reads_agree = !stamp.is_recent() || read()? == content;
     Ok(
-        (repeats && content.len() as u64 == stamp.size && stamp.still_describes(&file)?)
+        (reads_agree && content.len() as u64 == stamp.size && stamp.still_describes(&file)?)
             .then_some(content),
     )
 }

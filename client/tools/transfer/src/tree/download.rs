@@ -16,18 +16,18 @@ use wmall_proto::ErrorCode;
 use wmall_proto::file::ObjectRecord;
 use wmall_runtime::key_material::protect;
 
-use super::compare::{Comparison, Pair, Parents};
+use super::compare::{AncestorSet, Comparison, EntryPair};
 use super::content;
-use super::job::{Job, SMALL_BYTES, Workers};
+use super::job::{MAX_SMALL_FILE_BYTES, TransferJob, Workers};
 use super::removals::Removals;
-use super::report::Outcome;
-use super::walk::Local;
+use super::report::FileOutcome;
+use super::walk::LocalEntry;
 use crate::error::{TransferCode, TransferError};
 use crate::part_file::{PartFile, is_part_name};
 
 /// Downloads the new and changed objects, and then removes the local files in `removals`.
 pub(super) async fn pass(
-    job: &Arc<Job>,
+    job: &Arc<TransferJob>,
     workers: &mut Workers,
     removals: &Removals,
 ) -> Result<(), TransferError> {
@@ -38,14 +38,14 @@ pub(super) async fn pass(
     };
 
     let mut comparison = Comparison::new(job);
-    let mut files = Parents::default();
+    let mut files = AncestorSet::default();
     if comparison.objects.has_next().await? && !job.dry_run {
         std::fs::create_dir_all(&job.directory).map_err(|error| {
             TransferError::local(format!("cannot create {}", job.directory.display()), &error)
         })?;
     }
 
-    while let Some(Pair {
+    while let Some(EntryPair {
         name,
         local,
         remote,
@@ -58,7 +58,7 @@ pub(super) async fn pass(
             let name = if name.is_empty() { "./".into() } else { name };
             workers
                 .report
-                .record(name, Ok(Outcome::Skipped("it only marks a directory")));
+                .record(name, Ok(FileOutcome::Skipped("it only marks a directory")));
             continue;
         }
 
@@ -68,7 +68,7 @@ pub(super) async fn pass(
             let job = job.clone();
             async move {
                 checked?;
-                update(job, name, local, object, meter).await
+                download_if_changed(job, name, local, object, meter).await
             }
         };
         workers.start(name, size, work).await?;
@@ -89,7 +89,7 @@ pub(super) async fn pass(
     if removals.is_empty() {
         return Ok(());
     }
-    workers.report.allow_removals()?;
+    workers.report.check_removals_allowed()?;
     for name in moved {
         remove_file(job, workers, name).await;
     }
@@ -97,7 +97,7 @@ pub(super) async fn pass(
 }
 
 /// Rejects a name that is not a plain relative path, or that needs one of the earlier `files` as a directory.
-fn check_name(name: &str, files: &Parents) -> Result<(), TransferError> {
+fn check_name(name: &str, files: &AncestorSet) -> Result<(), TransferError> {
     let (code, reason) = if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
         (
             TransferCode::BadName,
@@ -108,7 +108,7 @@ fn check_name(name: &str, files: &Parents) -> Result<(), TransferError> {
             TransferCode::BadName,
             "the name is reserved for unfinished downloads".to_string(),
         )
-    } else if let Some(file) = files.above(name) {
+    } else if let Some(file) = files.ancestor_of(name) {
         (
             TransferCode::NameConflict,
             format!("{file:?} is the name of an object, so it cannot also be a directory"),
@@ -123,16 +123,16 @@ fn check_name(name: &str, files: &Parents) -> Result<(), TransferError> {
 /// Moves aside the files in `removals` that block a download: a file where an object needs a
 /// directory, and the files of a directory where an object needs a file. Returns their new names.
 async fn move_obstacles(
-    job: &Arc<Job>,
+    job: &Arc<TransferJob>,
     workers: &Workers,
     removals: &Removals,
 ) -> Result<Vec<String>, TransferError> {
     let mut comparison = Comparison::new(job);
-    let mut extra = Parents::default();
-    let mut objects = Parents::default();
+    let mut extra = AncestorSet::default();
+    let mut objects = AncestorSet::default();
     let mut moved = Vec::new();
 
-    while let Some(Pair {
+    while let Some(EntryPair {
         name,
         local,
         remote,
@@ -140,13 +140,15 @@ async fn move_obstacles(
     {
         // The length of the conflicting path prefix, and the file to move.
         let obstacle = match (local, remote) {
-            (Some(Local::File(_)), None) if removals.includes(&name) => {
+            (Some(LocalEntry::File(_)), None) if removals.includes(&name) => {
                 extra.add(&name);
-                objects.above(&name).map(|object| (object.len(), name))
+                objects
+                    .ancestor_of(&name)
+                    .map(|object| (object.len(), name))
             }
             (_, Some(_)) if check_name(&name, &objects).is_ok() => {
                 objects.add(&name);
-                extra.take_above(&name).map(|file| (file.len(), file))
+                extra.take_ancestor_of(&name).map(|file| (file.len(), file))
             }
             _ => None,
         };
@@ -177,15 +179,15 @@ async fn move_obstacles(
 
 /// Removes the local files in `removals` that still have no object.
 async fn remove_extra(
-    job: &Arc<Job>,
+    job: &Arc<TransferJob>,
     workers: &Workers,
     removals: &Removals,
 ) -> Result<(), TransferError> {
     let mut comparison = Comparison::new(job);
     while let Some(pair) = comparison.next().await? {
-        if let Pair {
+        if let EntryPair {
             name,
-            local: Some(Local::File(_)),
+            local: Some(LocalEntry::File(_)),
             remote: None,
         } = pair
             && removals.includes(&name)
@@ -197,7 +199,7 @@ async fn remove_extra(
     Ok(())
 }
 
-async fn remove_file(job: &Job, workers: &Workers, name: String) {
+async fn remove_file(job: &TransferJob, workers: &Workers, name: String) {
     let root = job.directory.clone();
     let path = name.clone();
     let dry_run = job.dry_run;
@@ -215,7 +217,7 @@ async fn remove_file(job: &Job, workers: &Workers, name: String) {
     let failed = |error| TransferError::local("cannot remove it", &error);
     workers
         .report
-        .record(name, removed.map(|()| Outcome::Removed).map_err(failed));
+        .record(name, removed.map(|()| FileOutcome::Removed).map_err(failed));
 }
 
 fn unlink(root: &Path, path: &str, flags: AtFlags) -> io::Result<()> {
@@ -288,25 +290,25 @@ fn open_part(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
 }
 
 /// Downloads one object, unless the local file already has its content.
-async fn update(
-    job: Arc<Job>,
+async fn download_if_changed(
+    job: Arc<TransferJob>,
     name: String,
-    local: Option<Local>,
+    local: Option<LocalEntry>,
     object: ObjectRecord,
     meter: Progress,
-) -> Result<Outcome, TransferError> {
+) -> Result<FileOutcome, TransferError> {
     match local {
-        Some(Local::File(stamp)) if job.is_same(&name, stamp, &object).await? => {
-            return Ok(Outcome::Unchanged);
+        Some(LocalEntry::File(stamp)) if job.matches_object(&name, stamp, &object).await? => {
+            return Ok(FileOutcome::Unchanged);
         }
-        Some(Local::Special(reason)) => {
+        Some(LocalEntry::Special(reason)) => {
             let failure = TransferError::new(
                 TransferCode::NameConflict,
                 format!("the local file is not replaced, because {reason}"),
             );
             return Err(failure.hint("remove the local file"));
         }
-        _ if job.dry_run => return Ok(Outcome::Downloaded(object.size)),
+        _ if job.dry_run => return Ok(FileOutcome::Downloaded(object.size)),
         _ => {}
     }
 
@@ -314,7 +316,7 @@ async fn update(
     let source = Source::Object(bucket, object_name);
     let download = match job.client.get(&source, None).await {
         Err(error) if error.code() == ErrorCode::NotFound => {
-            return Ok(Outcome::Unstored("it was removed meanwhile"));
+            return Ok(FileOutcome::Unstored("it was removed meanwhile"));
         }
         download => download?,
     };
@@ -330,7 +332,7 @@ async fn update(
         _ => TransferError::local("cannot write it", &error),
     };
 
-    if size <= SMALL_BYTES {
+    if size <= MAX_SMALL_FILE_BYTES {
         let mut content = Vec::with_capacity(size as usize);
         download.copy_to(&mut content, None).await?;
         let writing = move || {
@@ -351,5 +353,5 @@ async fn update(
         job.blocking(move || part.publish()).await.map_err(failed)?;
     }
 
-    Ok(Outcome::Downloaded(size))
+    Ok(FileOutcome::Downloaded(size))
 }

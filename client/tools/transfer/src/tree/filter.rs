@@ -6,14 +6,14 @@ use glob::MatchOptions;
 
 /// A pattern with the rules of `.gitignore`, without negation.
 #[derive(Debug, Clone)]
-pub struct Pattern {
+pub struct PathPattern {
     glob: glob::Pattern,
     /// Whether the pattern is matched against paths from the top directory, instead of against single names.
     anchored: bool,
     only_directories: bool,
 }
 
-impl FromStr for Pattern {
+impl FromStr for PathPattern {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -35,7 +35,7 @@ impl FromStr for Pattern {
     }
 }
 
-impl Pattern {
+impl PathPattern {
     /// Returns whether the pattern matches `path` or one of its parents. A directory's path ends with a slash.
     fn matches(&self, path: &str) -> bool {
         let options = MatchOptions {
@@ -57,14 +57,14 @@ impl Pattern {
 
 /// The files that a transfer works on. Other files are neither copied nor removed.
 #[derive(Debug, Clone, Default)]
-pub struct Filter {
+pub struct PathFilter {
     /// If this is not empty, a file must match one of the patterns.
-    pub include: Vec<Pattern>,
+    pub include: Vec<PathPattern>,
     /// Overrides `include`.
-    pub exclude: Vec<Pattern>,
+    pub exclude: Vec<PathPattern>,
 }
 
-impl Filter {
+impl PathFilter {
     pub(super) fn excludes(&self, path: &str) -> bool {
         self.exclude.iter().any(|pattern| pattern.matches(path))
     }
@@ -92,7 +92,7 @@ mod tests {
             ("x/**", "x/a.tmp x/y/b"),
             ("**/y/b", "x/y/b y/b"),
         ] {
-            let parsed: Pattern = pattern.parse().unwrap();
+            let parsed: PathPattern = pattern.parse().unwrap();
             let found: Vec<_> = paths
                 .into_iter()
                 .filter(|path| parsed.matches(path))
@@ -103,7 +103,7 @@ mod tests {
         assert!(
             ["", "/", "[a", "!a"]
                 .iter()
-                .all(|bad| bad.parse::<Pattern>().is_err())
+                .all(|bad| bad.parse::<PathPattern>().is_err())
         );
     }
 }

@@ -15,13 +15,13 @@ use wmall_proto::file::ObjectRecord;
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 use wmall_tasks::SpawnBoxed;
 
-use super::content::{self, Stamp};
-use super::filter::Filter;
-use super::report::{Outcome, Report};
+use super::content::{self, FileStamp};
+use super::filter::PathFilter;
+use super::report::{FileOutcome, PassReport};
 use crate::error::{TransferCode, TransferError};
 
 /// Largest file that is held in memory whole. Larger files are streamed.
-pub(super) const SMALL_BYTES: u64 = 1 << 20;
+pub(super) const MAX_SMALL_FILE_BYTES: u64 = 1 << 20;
 /// Maximum number of files in progress.
 const MAX_FILES: usize = 256;
 /// Maximum number of threads that read or write local files.
@@ -31,12 +31,12 @@ const MEMORY_BYTES: u64 = 112 << 20;
 
 /// A bucket, and a prefix that is empty or ends with a slash.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Remote {
+pub struct RemotePrefix {
     pub bucket: BucketName,
     pub prefix: String,
 }
 
-impl Remote {
+impl RemotePrefix {
     /// Rejects a prefix under which `get -r` of the whole bucket could not restore the files.
     pub fn check_for_upload(&self) -> Result<(), TransferError> {
         match self
@@ -71,11 +71,11 @@ pub enum Direction {
 }
 
 /// The settings and resources that all files of one transfer share.
-pub(super) struct Job {
+pub(super) struct TransferJob {
     pub(super) client: Client,
     pub(super) directory: PathBuf,
-    pub(super) remote: Remote,
-    pub(super) filter: Filter,
+    pub(super) remote: RemotePrefix,
+    pub(super) filter: PathFilter,
     /// Options for every upload, without the object name.
     pub(super) put: PutOptions,
     pub(super) dry_run: bool,
@@ -86,13 +86,13 @@ pub(super) struct Job {
     /// Whether to upload an unchanged file whose object has an earlier key.
     pub(super) renews_key: bool,
     /// The files that are known to be unchanged. Set only if the job makes several passes.
-    pub(super) matches: Option<Matches>,
+    pub(super) match_cache: Option<MatchCache>,
     threads: Semaphore,
 }
 
-impl Job {
-    pub(super) fn new(client: Client, directory: PathBuf, remote: Remote) -> Self {
-        let filter = Filter::default();
+impl TransferJob {
+    pub(super) fn new(client: Client, directory: PathBuf, remote: RemotePrefix) -> Self {
+        let filter = PathFilter::default();
         let put = PutOptions::default();
         let threads = Semaphore::new(MAX_THREADS);
         Self {
@@ -106,7 +106,7 @@ impl Job {
             min_age: None,
             purges_grown: false,
             renews_key: false,
-            matches: None,
+            match_cache: None,
             threads,
         }
     }
@@ -145,10 +145,10 @@ impl Job {
 
     /// Returns whether a local file has the content of an object, by computing its CID. A file that cannot be read
     /// counts as different.
-    pub(super) async fn is_same(
+    pub(super) async fn matches_object(
         &self,
         name: &str,
-        stamp: Stamp,
+        stamp: FileStamp,
         object: &ObjectRecord,
     ) -> Result<bool, TransferError> {
         if stamp.size != object.size {
@@ -157,7 +157,7 @@ impl Job {
 
         let key = (name, stamp, object.file);
         if self
-            .matches
+            .match_cache
             .as_ref()
             .is_some_and(|matches| matches.contains(key))
         {
@@ -166,8 +166,8 @@ impl Job {
 
         // Decide this before reading: the file must have been at rest for the whole read.
         let at_rest = !stamp.is_recent();
-        let same = self.starts_with(name, object).await?;
-        self.matches
+        let same = self.starts_with_object(name, object).await?;
+        self.match_cache
             .iter()
             .filter(|_| same && at_rest)
             .for_each(|matches| matches.add(key));
@@ -176,15 +176,18 @@ impl Job {
 
     /// Returns whether a local file starts with the content of an object, whichever key the object
     /// is sealed with.
-    pub(super) async fn starts_with(
+    pub(super) async fn starts_with_object(
         &self,
         name: &str,
         object: &ObjectRecord,
     ) -> Result<bool, TransferError> {
         let path = self.directory.join(name);
-        let usual = self.put.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
+        let default_chunk_size = self.put.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
         let keys = self.client.seal_keys(&self.remote.bucket).await?;
-        if self.has_cid(&path, object, usual, keys.clone()).await {
+        if self
+            .has_cid(&path, object, default_chunk_size, keys.clone())
+            .await
+        {
             return Ok(true);
         }
 
@@ -194,7 +197,7 @@ impl Job {
         };
         let keys = match keys {
             Some(keys) => Some(self.client.sealed_with(keys, object.file).await?),
-            None if chunk_size == usual => return Ok(false),
+            None if chunk_size == default_chunk_size => return Ok(false),
             None => None,
         };
         Ok(self.has_cid(&path, object, chunk_size, keys).await)
@@ -221,7 +224,7 @@ impl Job {
         let path = path.to_path_buf();
         let size = object.size;
         let cid = self
-            .blocking(move || content::cid(&content::open(&path)?, size, chunk_size, keys))
+            .blocking(move || content::file_cid(&content::open(&path)?, size, chunk_size, keys))
             .await;
         cid.is_ok_and(|cid| cid == Some(object.file))
     }
@@ -240,24 +243,24 @@ impl Job {
 /// Remembers which files matched their objects, so that `--watch` does not hash them in every pass. Holds a
 /// 64-bit hash per file, for the current and the previous pass.
 #[derive(Default)]
-pub(super) struct Matches {
+pub(super) struct MatchCache {
     hasher: RandomState,
     passes: Mutex<[HashSet<u64>; 2]>,
 }
 
-type Match<'a> = (&'a str, Stamp, wmall_proto::FileId);
+type MatchKey<'a> = (&'a str, FileStamp, wmall_proto::FileId);
 
-impl Matches {
+impl MatchCache {
     fn passes(&self) -> MutexGuard<'_, [HashSet<u64>; 2]> {
         self.passes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, key: Match<'_>) {
+    fn add(&self, key: MatchKey<'_>) {
         self.passes()[0].insert(self.hasher.hash_one(key));
     }
 
     /// Returns whether the file matched in the previous pass, and if so remembers it for the next.
-    fn contains(&self, key: Match<'_>) -> bool {
+    fn contains(&self, key: MatchKey<'_>) -> bool {
         let found = self.passes()[1].contains(&self.hasher.hash_one(key));
         if found {
             self.add(key);
@@ -273,13 +276,13 @@ impl Matches {
 
 /// Works on files concurrently, within the limits on files and memory.
 pub(super) struct Workers {
-    pub(super) report: Arc<Report>,
+    pub(super) report: Arc<PassReport>,
     running: JoinSet<()>,
     memory: Arc<Semaphore>,
 }
 
 impl Workers {
-    pub(super) fn new(report: Arc<Report>) -> Self {
+    pub(super) fn new(report: Arc<PassReport>) -> Self {
         Self {
             report,
             running: JoinSet::new(),
@@ -290,7 +293,7 @@ impl Workers {
     /// Waits for capacity, then starts the work on one file. `size` is `None` for work that the progress bar does
     /// not count. Fails if the pass has to stop.
     pub(super) async fn start<
-        F: Future<Output = Result<Outcome, TransferError>> + Send + 'static,
+        F: Future<Output = Result<FileOutcome, TransferError>> + Send + 'static,
     >(
         &mut self,
         name: String,

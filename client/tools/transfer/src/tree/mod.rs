@@ -29,28 +29,28 @@ use wmall_manifest::check_chunk_size;
 use wmall_proto::ErrorCode;
 
 use crate::error::TransferError;
-use compare::Objects;
-use job::{Job, Matches, Workers};
-use report::Report;
-use versions::Versions;
+use compare::RemoteObjects;
+use job::{MatchCache, TransferJob, Workers};
+use report::PassReport;
+use versions::RemovedVersions;
 
-pub use filter::{Filter, Pattern};
-pub use job::{Direction, Remote};
+pub use filter::{PathFilter, PathPattern};
+pub use job::{Direction, RemotePrefix};
 pub use named_files::NamedFiles;
 pub use pass::PassResult;
 pub use reencrypt::{KeyUse, ReencryptOptions, Reencrypted, reencrypt};
-pub use removals::Limit;
-pub use report::{FileProblem, Observer, PlannedChange, TransferSummary};
+pub use removals::DeleteLimit;
+pub use report::{FileProblem, PlannedChange, TransferObserver, TransferSummary};
 pub use versions::ALL_VERSIONS;
 
 /// The options of [`Transfer::sync`].
 pub struct SyncOptions {
     pub direction: Direction,
-    pub filter: Filter,
+    pub filter: PathFilter,
     /// The options of every upload, without the object name.
     pub put: PutOptions,
     /// If set, files that exist only in the destination are removed, up to this limit.
-    pub delete: Option<Limit>,
+    pub delete: Option<DeleteLimit>,
     /// Files that the source must have. They show that its disk is mounted.
     pub markers: Vec<String>,
     /// How long a file must be unchanged before it is uploaded.
@@ -76,7 +76,7 @@ enum Operation {
     Copy(Direction),
     Sync {
         direction: Direction,
-        delete: Option<Limit>,
+        delete: Option<DeleteLimit>,
     },
     UploadFiles(NamedFiles),
     Change(PrefixChange),
@@ -84,12 +84,12 @@ enum Operation {
 
 /// An operation on many files that is ready to run.
 pub struct Transfer {
-    job: Arc<Job>,
+    job: Arc<TransferJob>,
     operation: Operation,
 }
 
 impl Transfer {
-    fn new(job: impl Into<Arc<Job>>, operation: Operation) -> Self {
+    fn new(job: impl Into<Arc<TransferJob>>, operation: Operation) -> Self {
         Self {
             job: job.into(),
             operation,
@@ -100,7 +100,7 @@ impl Transfer {
     pub async fn upload(
         client: Client,
         directory: PathBuf,
-        remote: Remote,
+        remote: RemotePrefix,
         options: PutOptions,
     ) -> Result<Self, TransferError> {
         let mut job = upload_job(client, directory, remote, options).await?;
@@ -112,7 +112,7 @@ impl Transfer {
     pub async fn upload_files(
         client: Client,
         files: NamedFiles,
-        remote: Remote,
+        remote: RemotePrefix,
         options: PutOptions,
     ) -> Result<Self, TransferError> {
         let job = upload_job(client, PathBuf::new(), remote, options).await?;
@@ -124,9 +124,9 @@ impl Transfer {
     pub async fn download(
         client: Client,
         directory: PathBuf,
-        remote: Remote,
+        remote: RemotePrefix,
     ) -> Result<Self, TransferError> {
-        let job = Arc::new(Job::new(client, directory, remote));
+        let job = Arc::new(TransferJob::new(client, directory, remote));
         require_objects(&job).await?;
         Ok(Self::new(job, Operation::Copy(Direction::Download)))
     }
@@ -135,7 +135,7 @@ impl Transfer {
     pub async fn sync(
         client: Client,
         directory: PathBuf,
-        remote: Remote,
+        remote: RemotePrefix,
         options: SyncOptions,
     ) -> Result<Self, TransferError> {
         let mut job = upload_job(client, directory, remote, options.put).await?;
@@ -154,7 +154,7 @@ impl Transfer {
 
         job.filter = options.filter;
         job.dry_run = options.dry_run;
-        job.matches = options.is_watched.then(Matches::default);
+        job.match_cache = options.is_watched.then(MatchCache::default);
         job.markers = options.markers;
         job.min_age = options.min_age;
         job.purges_grown = options.purges_grown;
@@ -169,11 +169,11 @@ impl Transfer {
     /// Prepares a change under a prefix. Fails if there is nothing to remove or to restore.
     pub async fn change(
         client: Client,
-        remote: Remote,
+        remote: RemotePrefix,
         change: PrefixChange,
         dry_run: bool,
     ) -> Result<Self, TransferError> {
-        let mut job = Job::new(client, PathBuf::new(), remote);
+        let mut job = TransferJob::new(client, PathBuf::new(), remote);
         job.dry_run = dry_run;
         let job = Arc::new(job);
 
@@ -191,10 +191,13 @@ impl Transfer {
     }
 
     /// Makes one pass over the files. Returns an error only if the observer does.
-    pub async fn run(&self, observer: Arc<dyn Observer>) -> Result<PassResult, TransferError> {
-        self.job.matches.iter().for_each(Matches::start_pass);
+    pub async fn run(
+        &self,
+        observer: Arc<dyn TransferObserver>,
+    ) -> Result<PassResult, TransferError> {
+        self.job.match_cache.iter().for_each(MatchCache::start_pass);
 
-        let report = Report::new(observer, self.job.dry_run);
+        let report = PassReport::new(observer, self.job.dry_run);
         pass::run(&self.job, report, async |workers| {
             self.start_files(workers).await
         })
@@ -221,7 +224,7 @@ impl Transfer {
             }
             Operation::UploadFiles(files) => files.upload(job, workers).await,
             Operation::Change(PrefixChange::Remove { purge }) => {
-                let mut objects = Objects::new(job);
+                let mut objects = RemoteObjects::new(job);
                 while let Some((name, object)) = objects.next().await? {
                     let remove = |name, _| upload::remove(job.clone(), name, object, *purge);
                     workers.start(name, Some(0), remove).await?;
@@ -229,10 +232,15 @@ impl Transfer {
                 Ok(())
             }
             Operation::Change(PrefixChange::Restore(range)) => {
-                versions::restore_all(job, Versions::new(job, range.clone()), workers).await
+                versions::restore_all(job, RemovedVersions::new(job, range.clone()), workers).await
             }
             Operation::Change(PrefixChange::PurgeRemoved) => {
-                versions::purge_all(job, Versions::new(job, ALL_VERSIONS), &workers.report).await
+                versions::purge_all(
+                    job,
+                    RemovedVersions::new(job, ALL_VERSIONS),
+                    &workers.report,
+                )
+                .await
             }
         }
     }
@@ -243,16 +251,16 @@ impl Transfer {
 async fn upload_job(
     client: Client,
     directory: PathBuf,
-    remote: Remote,
+    remote: RemotePrefix,
     options: PutOptions,
-) -> Result<Job, TransferError> {
+) -> Result<TransferJob, TransferError> {
     options
         .chunk_size
         .map(check_chunk_size)
         .transpose()
         .map_err(wmall_client::ClientError::from)?;
 
-    let mut job = Job::new(client, directory, remote);
+    let mut job = TransferJob::new(client, directory, remote);
     job.client.bucket(job.remote.bucket.clone()).await?;
     job.put = options;
     Ok(job)
@@ -269,13 +277,13 @@ pub fn check_source(directory: &Path) -> Result<(), TransferError> {
     std::fs::read_dir(directory).map(drop).map_err(failed)
 }
 
-async fn require_objects(job: &Arc<Job>) -> Result<(), TransferError> {
-    let mut objects = Objects::new(job);
+async fn require_objects(job: &Arc<TransferJob>) -> Result<(), TransferError> {
+    let mut objects = RemoteObjects::new(job);
     if objects.has_next().await? {
         return Ok(());
     }
 
-    let Remote { bucket, prefix } = &job.remote;
+    let RemotePrefix { bucket, prefix } = &job.remote;
     Err(TransferError::new(
         ErrorCode::NotFound,
         format!("there are no objects under {bucket}/{prefix}"),
@@ -285,8 +293,11 @@ async fn require_objects(job: &Arc<Job>) -> Result<(), TransferError> {
     )))
 }
 
-async fn require_versions(job: &Job, range: RangeInclusive<u64>) -> Result<(), TransferError> {
-    if Versions::new(job, range).peek().await?.is_some() {
+async fn require_versions(
+    job: &TransferJob,
+    range: RangeInclusive<u64>,
+) -> Result<(), TransferError> {
+    if RemovedVersions::new(job, range).peek().await?.is_some() {
         return Ok(());
     }
 

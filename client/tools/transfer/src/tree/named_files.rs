@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use wmall_client::PutOptions;
 
-use super::content::Stamp;
-use super::job::{Job, Workers};
-use super::unfinished::Unfinished;
+use super::content::FileStamp;
+use super::job::{TransferJob, Workers};
+use super::unfinished::UnfinishedCheck;
 use super::upload;
 use crate::error::{TransferCode, TransferError};
 
@@ -45,17 +45,17 @@ impl NamedFiles {
 
     pub(super) async fn upload(
         &self,
-        job: &Arc<Job>,
+        job: &Arc<TransferJob>,
         workers: &mut Workers,
     ) -> Result<(), TransferError> {
-        let unfinished = Arc::new(Unfinished::of(job).await?);
+        let unfinished = Arc::new(UnfinishedCheck::for_job(job).await?);
 
         let files: Vec<_> = self
             .0
             .iter()
-            .map(|(name, path)| (name.clone(), named_file(path)))
+            .map(|(name, path)| (name.clone(), resolve_named_file(path)))
             .collect();
-        let size = |file: &Result<(PathBuf, Stamp), TransferError>| {
+        let size = |file: &Result<(PathBuf, FileStamp), TransferError>| {
             file.as_ref().map_or(0, |(_, stamp)| stamp.size)
         };
         workers.report.set_total(
@@ -91,7 +91,7 @@ impl NamedFiles {
 }
 
 /// Resolves a file that the command line names. Unlike in a directory, a symbolic link is followed.
-fn named_file(path: &Path) -> Result<(PathBuf, Stamp), TransferError> {
+fn resolve_named_file(path: &Path) -> Result<(PathBuf, FileStamp), TransferError> {
     let failed = |error| TransferError::local("cannot read it", &error);
     let metadata = std::fs::metadata(path).map_err(failed)?;
     if !metadata.is_file() {
@@ -107,5 +107,8 @@ fn named_file(path: &Path) -> Result<(PathBuf, Stamp), TransferError> {
         );
     }
 
-    Ok((path.canonicalize().map_err(failed)?, Stamp::of(&metadata)))
+    Ok((
+        path.canonicalize().map_err(failed)?,
+        FileStamp::of(&metadata),
+    ))
 }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use wmall_tasks::SpawnBoxed;
 
-use super::compare::{Files, Objects};
-use super::job::{Direction, Job, Workers};
-use super::removals::{Limit, Removals};
-use super::report::{Report, TransferSummary};
-use super::walk::Local;
+use super::compare::{LocalFiles, RemoteObjects};
+use super::job::{Direction, TransferJob, Workers};
+use super::removals::{DeleteLimit, Removals};
+use super::report::{PassReport, TransferSummary};
+use super::walk::LocalEntry;
 use super::{download, upload, versions};
 use crate::error::TransferError;
 
@@ -21,10 +21,10 @@ pub struct PassResult {
 
 /// Makes one pass over all files. A second task counts them for the progress bar.
 pub(super) async fn copy(
-    job: &Arc<Job>,
+    job: &Arc<TransferJob>,
     workers: &mut Workers,
     direction: Direction,
-    delete: Option<Limit>,
+    delete: Option<DeleteLimit>,
 ) -> Result<(), TransferError> {
     job.check_markers(direction).await?;
     let planned = if delete.is_some() {
@@ -45,7 +45,7 @@ pub(super) async fn copy(
 
     let mut counting = tokio::task::JoinSet::new();
     if workers.report.shows_progress() {
-        counting.spawn_boxed(count(job.clone(), workers.report.clone(), direction));
+        counting.spawn_boxed(count_source(job.clone(), workers.report.clone(), direction));
     }
 
     match direction {
@@ -56,9 +56,9 @@ pub(super) async fn copy(
 }
 
 /// Counts the source's files and bytes for the progress bar.
-async fn count(
-    job: Arc<Job>,
-    report: Arc<Report>,
+async fn count_source(
+    job: Arc<TransferJob>,
+    report: Arc<PassReport>,
     direction: Direction,
 ) -> Result<(), TransferError> {
     let mut files = 0;
@@ -69,14 +69,14 @@ async fn count(
     };
 
     if direction == Direction::Upload {
-        let mut all = Files::new(&job);
+        let mut all = LocalFiles::new(&job);
         while let Some((_, local)) = all.next().await? {
-            if let Local::File(stamp) = local {
+            if let LocalEntry::File(stamp) = local {
                 add(stamp.size);
             }
         }
     } else {
-        let mut all = Objects::new(&job);
+        let mut all = RemoteObjects::new(&job);
         while let Some((_, object)) = all.next().await? {
             add(object.size);
         }
@@ -89,8 +89,8 @@ async fn count(
 /// Runs `work`, and waits for the files that it started. Returns their summary, and the error that ended the work
 /// early, if any.
 pub(super) async fn run(
-    job: &Job,
-    report: Arc<Report>,
+    job: &TransferJob,
+    report: Arc<PassReport>,
     work: impl AsyncFnOnce(&mut Workers) -> Result<(), TransferError>,
 ) -> Result<PassResult, TransferError> {
     let mut workers = Workers::new(report.clone());
@@ -104,9 +104,9 @@ pub(super) async fn run(
     };
 
     let mut summary = report.finish()?;
-    let found = undo.map(|undo| summary.undo = undo);
+    let undo_result = undo.map(|undo| summary.undo = undo);
     Ok(PassResult {
         summary,
-        ended: started.and(finished).and(found),
+        ended: started.and(finished).and(undo_result),
     })
 }

@@ -13,11 +13,11 @@ use wmall_proto::ids::to_hex;
 use wmall_proto::versions::{KEPT_MS, Versioning};
 use wmall_proto::{BucketName, ErrorCode, FileId};
 
-use super::compare::Objects;
-use super::job::{Job, Remote, Workers};
+use super::compare::RemoteObjects;
+use super::job::{RemotePrefix, TransferJob, Workers};
 use super::pass::{self, PassResult};
-use super::report::{Observer, Outcome, Report, TransferSummary};
-use super::versions::{ALL_VERSIONS, Versions};
+use super::report::{FileOutcome, PassReport, TransferObserver, TransferSummary};
+use super::versions::{ALL_VERSIONS, RemovedVersions};
 use crate::error::TransferError;
 
 /// The options of [`reencrypt`].
@@ -53,23 +53,23 @@ pub struct Reencrypted {
     pub was_strict: bool,
 }
 
-struct Pass {
-    job: Arc<Job>,
+struct ReencryptPass {
+    job: Arc<TransferJob>,
     /// The ids of the keys, the current one last.
-    ids: Vec<[u8; 8]>,
+    key_ids: Vec<[u8; 8]>,
     purges: bool,
     /// Number of noncurrent versions with an earlier key.
-    kept: AtomicU64,
+    kept_versions: AtomicU64,
     counts: Mutex<BTreeMap<String, KeyUse>>,
 }
 
-impl Pass {
-    fn current(&self) -> [u8; 8] {
-        self.ids.last().copied().unwrap_or_default()
+impl ReencryptPass {
+    fn current_key_id(&self) -> [u8; 8] {
+        self.key_ids.last().copied().unwrap_or_default()
     }
 
     fn count(&self, id: [u8; 8], add: impl FnOnce(&mut KeyUse)) {
-        let key = if self.ids.contains(&id) {
+        let key = if self.key_ids.contains(&id) {
             to_hex(&id)
         } else {
             "unknown".into()
@@ -84,51 +84,56 @@ impl Pass {
 
     /// Re-encrypts an object that has an earlier key, and counts it under the key that it ends up
     /// with.
-    async fn object(
+    async fn process_object(
         self: Arc<Self>,
         name: String,
         file: FileId,
         size: u64,
-    ) -> Result<Outcome, TransferError> {
+    ) -> Result<FileOutcome, TransferError> {
         let id = self.job.client.key_id(file).await?;
-        if id == self.current() || self.job.dry_run {
+        if id == self.current_key_id() || self.job.dry_run {
             self.count(id, |key| key.objects += 1);
-            return Ok(Outcome::Unchanged);
+            return Ok(FileOutcome::Unchanged);
         }
 
         let (bucket, name) = self.job.remote.object(&name)?;
-        let moved = match self.ids.contains(&id) {
+        let moved = match self.key_ids.contains(&id) {
             true => self.job.client.reencrypt(&bucket, &name).await.map_err(TransferError::from),
             false => Err(TransferError::new(ErrorCode::Corrupt, "no key of the bucket has sealed it")
                 .hint("if another copy of the keyring has the key, add it with `wmall seal restore --from`")),
         };
 
-        self.count(if moved.is_ok() { self.current() } else { id }, |key| {
-            key.objects += 1
-        });
-        moved.map(|()| Outcome::Uploaded(size))
+        self.count(
+            if moved.is_ok() {
+                self.current_key_id()
+            } else {
+                id
+            },
+            |key| key.objects += 1,
+        );
+        moved.map(|()| FileOutcome::Uploaded(size))
     }
 
     /// Counts a removed version, or purges it if it has an earlier key and `purges` is set.
     /// Noncurrent versions are never purged.
-    async fn version(
+    async fn process_version(
         self: Arc<Self>,
         name: String,
         entry: TrashEntry,
-    ) -> Result<Outcome, TransferError> {
+    ) -> Result<FileOutcome, TransferError> {
         let id = match self.job.client.key_id(entry.record.object.file).await {
             Err(error) if error.code() == ErrorCode::NotFound => {
-                return Ok(Outcome::Skipped("it has expired"));
+                return Ok(FileOutcome::Skipped("it has expired"));
             }
             id => id?,
         };
 
         let is_kept = entry.record.due_ms == KEPT_MS;
-        self.kept
-            .fetch_add((is_kept && id != self.current()).into(), Relaxed);
-        if id == self.current() || is_kept || !self.purges || !self.ids.contains(&id) {
+        self.kept_versions
+            .fetch_add((is_kept && id != self.current_key_id()).into(), Relaxed);
+        if id == self.current_key_id() || is_kept || !self.purges || !self.key_ids.contains(&id) {
             self.count(id, |key| key.removed_versions += 1);
-            return Ok(Outcome::Unchanged);
+            return Ok(FileOutcome::Unchanged);
         }
 
         let (bucket, name) = self.job.remote.object(&name)?;
@@ -137,25 +142,25 @@ impl Pass {
             .client
             .purge(bucket, vec![(name, entry.version)])
             .await
-            .map(|()| Outcome::Removed)?)
+            .map(|()| FileOutcome::Removed)?)
     }
 
     async fn run(self: &Arc<Self>, workers: &mut Workers) -> Result<(), TransferError> {
-        let mut objects = Objects::new(&self.job);
+        let mut objects = RemoteObjects::new(&self.job);
         while let Some((name, object)) = objects.next().await? {
             workers
                 .start(name, Some(object.size), |name, _| {
-                    self.clone().object(name, object.file, object.size)
+                    self.clone().process_object(name, object.file, object.size)
                 })
                 .await?;
         }
         workers.finish().await?;
 
-        let mut versions = Versions::new(&self.job, ALL_VERSIONS);
+        let mut versions = RemovedVersions::new(&self.job, ALL_VERSIONS);
         while let Some((name, entry)) = versions.next().await? {
             workers
                 .start(name, Some(entry.record.object.size), |name, _| {
-                    self.clone().version(name, entry)
+                    self.clone().process_version(name, entry)
                 })
                 .await?;
         }
@@ -165,7 +170,7 @@ impl Pass {
 }
 
 /// Returns the bucket's keys. A key of release 0.2.0 is rotated first, so that the objects get bindings.
-async fn keys(job: &Job) -> Result<SealKeys, TransferError> {
+async fn prepare_keys(job: &TransferJob) -> Result<SealKeys, TransferError> {
     let bucket = &job.remote.bucket;
     let read = async || {
         job.client
@@ -194,13 +199,13 @@ pub async fn reencrypt(
     client: Client,
     bucket: BucketName,
     options: ReencryptOptions,
-    observer: Arc<dyn Observer>,
+    observer: Arc<dyn TransferObserver>,
 ) -> Result<Reencrypted, TransferError> {
-    let remote = Remote {
+    let remote = RemotePrefix {
         bucket: bucket.clone(),
         prefix: String::new(),
     };
-    let mut job = Job::new(client, PathBuf::new(), remote);
+    let mut job = TransferJob::new(client, PathBuf::new(), remote);
     job.dry_run = options.dry_run;
 
     if !options.dry_run
@@ -216,20 +221,20 @@ pub async fn reencrypt(
         .hint("remove the default with S3's PutObjectLockConfiguration while this runs"));
     }
 
-    let keys = keys(&job).await?;
+    let keys = prepare_keys(&job).await?;
     if options.strict {
         // Running writers use an earlier key for up to two seconds. Their objects must be in the listing.
         tokio::time::sleep(std::time::Duration::from_secs(2)).await;
     }
 
-    let pass = Arc::new(Pass {
+    let pass = Arc::new(ReencryptPass {
         job: Arc::new(job),
-        ids: keys.ids(),
+        key_ids: keys.ids(),
         purges: options.purge_removed,
-        kept: 0.into(),
+        kept_versions: 0.into(),
         counts: Mutex::default(),
     });
-    let report = Report::new(observer, false);
+    let report = PassReport::new(observer, false);
     let PassResult { summary, ended } =
         pass::run(&pass.job, report, async |workers| pass.run(workers).await).await?;
     ended?;
@@ -240,10 +245,10 @@ pub async fn reencrypt(
         .clone();
 
     Ok(Reencrypted {
-        current_key: to_hex(&pass.current()),
+        current_key: to_hex(&pass.current_key_id()),
         keys: counts,
         summary,
-        kept_versions: pass.kept.load(Relaxed),
+        kept_versions: pass.kept_versions.load(Relaxed),
         was_strict: keys.is_strict(),
     })
 }

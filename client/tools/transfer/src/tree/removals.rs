@@ -9,24 +9,24 @@ use std::sync::Arc;
 
 use wmall_proto::ErrorCode;
 
-use super::compare::{Comparison, Pair, Parents};
-use super::job::{Direction, Job};
-use super::walk::Local;
+use super::compare::{AncestorSet, Comparison, EntryPair};
+use super::job::{Direction, TransferJob};
+use super::walk::LocalEntry;
 use crate::error::TransferError;
 
 /// Number of removals that the default limit always allows.
-const FEW: u64 = 10;
+const MIN_DEFAULT_LIMIT: u64 = 10;
 
 /// The maximum number of files that one pass may remove.
 #[derive(Debug, Clone, Copy)]
-pub enum Limit {
-    /// Half of the destination's files, but at least `FEW`.
+pub enum DeleteLimit {
+    /// Half of the destination's files, but at least `MIN_DEFAULT_LIMIT`.
     Default,
     Files(u64),
     Percent(u64),
 }
 
-impl Limit {
+impl DeleteLimit {
     /// Parses a number of files, or a percentage.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         let limit = match text.strip_suffix('%') {
@@ -40,9 +40,9 @@ impl Limit {
         limit.ok_or("give a number of files, or a share from 0% to 100%")
     }
 
-    fn of(self, total: u64) -> u64 {
+    fn max_removals(self, total: u64) -> u64 {
         match self {
-            Self::Default => FEW.max(total / 2),
+            Self::Default => MIN_DEFAULT_LIMIT.max(total / 2),
             Self::Files(count) => count,
             Self::Percent(percent) => total * percent / 100,
         }
@@ -60,14 +60,17 @@ pub(super) struct Removals {
 
 impl Removals {
     /// Compares both sides. Fails if there is something to remove, and the source has no content.
-    pub(super) async fn plan(job: &Arc<Job>, direction: Direction) -> Result<Self, TransferError> {
+    pub(super) async fn plan(
+        job: &Arc<TransferJob>,
+        direction: Direction,
+    ) -> Result<Self, TransferError> {
         let mut plan = Self::default();
         let mut comparison = Comparison::new(job);
         let mut has_content = false;
         // Nothing is known about the files below an unreadable directory or a symbolic link, so their objects stay.
-        let mut unknown = Parents::default();
+        let mut unknown = AncestorSet::default();
 
-        while let Some(Pair {
+        while let Some(EntryPair {
             name,
             local,
             remote,
@@ -80,13 +83,17 @@ impl Removals {
             });
 
             match (direction, local, remote) {
-                (_, Some(Local::Failed(failure)), _) if name.is_empty() => return Err(failure),
-                (Direction::Upload, Some(Local::File(stamp)), _) => has_content |= stamp.size > 0,
+                (_, Some(LocalEntry::Failed(failure)), _) if name.is_empty() => {
+                    return Err(failure);
+                }
+                (Direction::Upload, Some(LocalEntry::File(stamp)), _) => {
+                    has_content |= stamp.size > 0
+                }
                 (Direction::Upload, Some(_), _) => unknown.add(&name),
-                (Direction::Upload, None, _) if unknown.above(&name).is_some() => {}
+                (Direction::Upload, None, _) if unknown.ancestor_of(&name).is_some() => {}
                 (Direction::Download, _, Some(object)) => has_content |= object.size > 0,
                 (Direction::Upload, None, _)
-                | (Direction::Download, Some(Local::File(_)), None) => {
+                | (Direction::Download, Some(LocalEntry::File(_)), None) => {
                     plan.names.insert(plan.hasher.hash_one(name.as_str()));
                 }
                 (Direction::Download, _, None) => {}
@@ -102,9 +109,9 @@ impl Removals {
         Ok(plan)
     }
 
-    pub(super) fn check(&self, limit: Limit) -> Result<(), TransferError> {
+    pub(super) fn check(&self, limit: DeleteLimit) -> Result<(), TransferError> {
         let count = self.names.len() as u64;
-        let allowed = limit.of(self.total);
+        let allowed = limit.max_removals(self.total);
         if count <= allowed {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! Collects the outcome of each file into a summary, and reports progress to an [`Observer`].
+//! Collects the outcome of each file into a summary, and reports progress to an [`TransferObserver`].
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
@@ -19,7 +19,7 @@ const MAX_LISTED: usize = 1000;
 const MAX_CLUSTER_FAILURES: u32 = 100;
 
 /// Receives the progress of one pass over the files. Several tasks call it concurrently.
-pub trait Observer: Send + Sync {
+pub trait TransferObserver: Send + Sync {
     /// Returns whether progress is displayed. If it is not, the pass does not count its files first.
     fn shows_progress(&self) -> bool;
 
@@ -43,7 +43,7 @@ pub trait Observer: Send + Sync {
 }
 
 /// What happened to a file, or would happen in a dry run.
-pub(super) enum Outcome {
+pub(super) enum FileOutcome {
     Uploaded(u64),
     Downloaded(u64),
     Removed,
@@ -105,16 +105,16 @@ pub struct PlannedChange {
 }
 
 /// Collects the outcomes of one pass over the files.
-pub(super) struct Report {
-    observer: Arc<dyn Observer>,
-    state: Mutex<State>,
+pub(super) struct PassReport {
+    observer: Arc<dyn TransferObserver>,
+    state: Mutex<ReportState>,
     files_done: AtomicU64,
     /// Number of files in the whole pass, or 0 until they are counted.
     files_total: AtomicU64,
 }
 
 #[derive(Default)]
-struct State {
+struct ReportState {
     summary: TransferSummary,
     /// In a dry run, the changes that the observer has not received yet.
     plan: Option<Vec<PlannedChange>>,
@@ -128,12 +128,12 @@ struct State {
     fatal: Option<TransferError>,
 }
 
-impl Report {
-    pub(super) fn new(observer: Arc<dyn Observer>, dry_run: bool) -> Arc<Self> {
+impl PassReport {
+    pub(super) fn new(observer: Arc<dyn TransferObserver>, dry_run: bool) -> Arc<Self> {
         let plan = dry_run.then(Vec::new);
-        let state = Mutex::new(State {
+        let state = Mutex::new(ReportState {
             plan,
-            ..State::default()
+            ..ReportState::default()
         });
         Arc::new(Self {
             observer,
@@ -143,7 +143,7 @@ impl Report {
         })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ReportState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -174,7 +174,7 @@ impl Report {
             .file_finished(done, self.files_total.load(Ordering::Relaxed));
     }
 
-    pub(super) fn record(&self, name: String, outcome: Result<Outcome, TransferError>) {
+    pub(super) fn record(&self, name: String, outcome: Result<FileOutcome, TransferError>) {
         let mut state = self.state();
         let problem = |code: &str, reason: &str, hint: &str| FileProblem {
             name: name.clone(),
@@ -183,29 +183,29 @@ impl Report {
             hint: hint.into(),
         };
 
-        if matches!(outcome, Ok(Outcome::Unstored(_)) | Err(_)) {
+        if matches!(outcome, Ok(FileOutcome::Unstored(_)) | Err(_)) {
             state.unstored.get_or_insert_with(|| name.clone());
         }
-        if matches!(outcome, Ok(Outcome::Trashed)) {
+        if matches!(outcome, Ok(FileOutcome::Trashed)) {
             let hash = state.hasher.hash_one(name.as_str());
             state.trashed.insert(hash);
         }
 
         let action = match outcome {
-            Ok(Outcome::Uploaded(bytes)) => state.copied(bytes, "upload"),
-            Ok(Outcome::Downloaded(bytes)) => state.copied(bytes, "download"),
-            Ok(Outcome::Restored) => {
+            Ok(FileOutcome::Uploaded(bytes)) => state.count_copy(bytes, "upload"),
+            Ok(FileOutcome::Downloaded(bytes)) => state.count_copy(bytes, "download"),
+            Ok(FileOutcome::Restored) => {
                 state.summary.restored += 1;
                 "restore"
             }
-            Ok(Outcome::Removed | Outcome::Trashed) => {
+            Ok(FileOutcome::Removed | FileOutcome::Trashed) => {
                 state.summary.removed += 1;
                 "remove"
             }
-            Ok(Outcome::Unchanged) => return state.summary.unchanged += 1,
-            Ok(Outcome::Skipped(reason) | Outcome::Unstored(reason)) => {
+            Ok(FileOutcome::Unchanged) => return state.summary.unchanged += 1,
+            Ok(FileOutcome::Skipped(reason) | FileOutcome::Unstored(reason)) => {
                 state.summary.skipped += 1;
-                return self.list(&mut state.summary.skips, problem("skipped", reason, ""));
+                return self.list_problem(&mut state.summary.skips, problem("skipped", reason, ""));
             }
             // Permissions apply to the whole bucket, so one message is enough.
             Err(failure) if failure.code == ErrorCode::Denied.into() => {
@@ -216,7 +216,7 @@ impl Report {
                 if state.cluster_failures == 0 && failure.code.is_cluster_wide() {
                     self.observer.cluster_failed(&failure);
                 }
-                self.list(
+                self.list_problem(
                     &mut state.summary.failures,
                     problem(failure.code.as_str(), &failure.reason, &failure.hint),
                 );
@@ -240,7 +240,7 @@ impl Report {
         }
     }
 
-    fn list(&self, listed: &mut Vec<FileProblem>, problem: FileProblem) {
+    fn list_problem(&self, listed: &mut Vec<FileProblem>, problem: FileProblem) {
         if listed.len() < MAX_LISTED {
             listed.push(problem)
         } else {
@@ -249,7 +249,7 @@ impl Report {
     }
 
     /// Fails if `--delete` must not remove anything. Call this after copying has finished.
-    pub(super) fn allow_removals(&self) -> Result<(), TransferError> {
+    pub(super) fn check_removals_allowed(&self) -> Result<(), TransferError> {
         // A file that was not copied may be the renamed version of a file that would be removed.
         self.state().unstored.as_ref().map_or(Ok(()), |name| {
             Err(TransferError::new(
@@ -287,7 +287,7 @@ impl Report {
 
     /// Reports the remaining changes of a dry run, and returns the summary.
     pub(super) fn finish(&self) -> Result<TransferSummary, TransferError> {
-        let State {
+        let ReportState {
             mut summary, plan, ..
         } = std::mem::take(&mut *self.state());
         if let Some(mut changes) = plan {
@@ -300,8 +300,8 @@ impl Report {
     }
 }
 
-impl State {
-    fn copied(&mut self, bytes: u64, action: &'static str) -> &'static str {
+impl ReportState {
+    fn count_copy(&mut self, bytes: u64, action: &'static str) -> &'static str {
         self.summary.copied += 1;
         self.summary.bytes += bytes;
         action
@@ -324,7 +324,7 @@ impl TransferSummary {
     }
 
     /// Fails if any file has failed.
-    pub fn verdict(&self) -> Result<(), TransferError> {
+    pub fn check_no_failures(&self) -> Result<(), TransferError> {
         if self.failed == 0 {
             return Ok(());
         }

@@ -9,21 +9,21 @@ use std::time::Duration;
 
 use wmall_proto::ErrorCode;
 
-use super::content::Stamp;
-use super::job::Job;
-use super::report::Outcome;
+use super::content::FileStamp;
+use super::job::TransferJob;
+use super::report::FileOutcome;
 use crate::error::TransferError;
 
 /// Default of `--min-age` for `--watch` in a bucket with retention.
 const RETAINED_MIN_AGE: Duration = Duration::from_secs(600);
 
 /// The checks with which one pass avoids uploading partly written files.
-pub(super) struct Unfinished {
+pub(super) struct UnfinishedCheck {
     min_age: Duration,
     pub(super) is_retained: bool,
     checks_writers: bool,
     /// The files that were open for writing, and when they were listed.
-    written: tokio::sync::Mutex<Option<(std::time::Instant, HashSet<PathBuf>)>>,
+    open_files: tokio::sync::Mutex<Option<(std::time::Instant, HashSet<PathBuf>)>>,
 }
 
 /// Returns the files that are open for writing, in the processes that this user can inspect.
@@ -39,10 +39,10 @@ fn open_for_writing() -> HashSet<PathBuf> {
         .collect()
 }
 
-impl Unfinished {
-    pub(super) async fn of(job: &Job) -> Result<Self, TransferError> {
+impl UnfinishedCheck {
+    pub(super) async fn for_job(job: &TransferJob) -> Result<Self, TransferError> {
         let is_retained = job.client.is_protected(&job.remote.bucket).await?;
-        let default = if is_retained && job.matches.is_some() {
+        let default = if is_retained && job.match_cache.is_some() {
             RETAINED_MIN_AGE
         } else {
             Duration::ZERO
@@ -52,37 +52,37 @@ impl Unfinished {
             min_age: job.min_age.unwrap_or(default),
             is_retained,
             checks_writers: is_retained && job.min_age.is_none(),
-            written: Default::default(),
+            open_files: Default::default(),
         })
     }
 
     /// Returns the outcome of a file that must not be uploaded yet.
     pub(super) async fn check(
         &self,
-        job: &Job,
+        job: &TransferJob,
         path: &Path,
-        stamp: Stamp,
-    ) -> Option<Result<Outcome, TransferError>> {
+        stamp: FileStamp,
+    ) -> Option<Result<FileOutcome, TransferError>> {
         if stamp.age() < self.min_age {
-            return Some(Ok(Outcome::Unstored("it is younger than --min-age")));
+            return Some(Ok(FileOutcome::Unstored("it is younger than --min-age")));
         }
         if !self.checks_writers {
             return None;
         }
 
-        let mut written = self.written.lock().await;
+        let mut open_files = self.open_files.lock().await;
         // A file that changed after the last listing may have a new writer.
-        if written
+        if open_files
             .as_ref()
             .is_none_or(|(at, _)| stamp.age() <= at.elapsed())
         {
-            *written = job
+            *open_files = job
                 .blocking(|| Ok((std::time::Instant::now(), open_for_writing())))
                 .await
                 .ok();
         }
 
-        written.as_ref()?.1.contains(&path.canonicalize().ok()?).then(|| {
+        open_files.as_ref()?.1.contains(&path.canonicalize().ok()?).then(|| {
             Err(TransferError::new(ErrorCode::Changed,
                 "a process has it open for writing, and retention would lock its present content",
             )

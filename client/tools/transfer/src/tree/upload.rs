@@ -10,13 +10,13 @@ use wmall_proto::file::ObjectRecord;
 use wmall_proto::rpc::Condition;
 use wmall_proto::{ErrorCode, RpcError};
 
-use super::compare::{Comparison, Pair};
-use super::content::{self, Stamp};
-use super::job::{Job, SMALL_BYTES, Workers};
+use super::compare::{Comparison, EntryPair};
+use super::content::{self, FileStamp};
+use super::job::{MAX_SMALL_FILE_BYTES, TransferJob, Workers};
 use super::removals::Removals;
-use super::report::Outcome;
-use super::unfinished::Unfinished;
-use super::walk::Local;
+use super::report::FileOutcome;
+use super::unfinished::UnfinishedCheck;
+use super::walk::LocalEntry;
 use crate::error::TransferError;
 
 /// Number of attempts for a file that keeps changing.
@@ -25,13 +25,13 @@ const ATTEMPTS: u32 = 3;
 /// Uploads the new and changed files. The objects in `removals` are removed only afterwards, so
 /// that a renamed file is never absent under both names.
 pub(super) async fn pass(
-    job: &Arc<Job>,
+    job: &Arc<TransferJob>,
     workers: &mut Workers,
     removals: &Removals,
 ) -> Result<(), TransferError> {
-    let unfinished = Arc::new(Unfinished::of(job).await?);
+    let unfinished = Arc::new(UnfinishedCheck::for_job(job).await?);
     let mut comparison = Comparison::new(job);
-    while let Some(Pair {
+    while let Some(EntryPair {
         name,
         local,
         remote,
@@ -39,14 +39,14 @@ pub(super) async fn pass(
     {
         match local {
             None => {}
-            Some(Local::Special(_)) if !job.filter.selects(&name) => {}
-            Some(Local::Special(reason)) => {
-                workers.report.record(name, Ok(Outcome::Skipped(reason)))
-            }
-            Some(Local::Failed(failure)) => workers.report.record(name, Err(failure)),
-            Some(Local::File(stamp)) => {
+            Some(LocalEntry::Special(_)) if !job.filter.selects(&name) => {}
+            Some(LocalEntry::Special(reason)) => workers
+                .report
+                .record(name, Ok(FileOutcome::Skipped(reason))),
+            Some(LocalEntry::Failed(failure)) => workers.report.record(name, Err(failure)),
+            Some(LocalEntry::File(stamp)) => {
                 let work = |name, meter| {
-                    update(job.clone(), unfinished.clone(), name, stamp, remote, meter)
+                    upload_if_changed(job.clone(), unfinished.clone(), name, stamp, remote, meter)
                 };
                 workers.start(name, Some(stamp.size), work).await?;
             }
@@ -57,17 +57,17 @@ pub(super) async fn pass(
     if removals.is_empty() {
         return Ok(());
     }
-    workers.report.allow_removals()?;
+    workers.report.check_removals_allowed()?;
 
     let mut comparison = Comparison::new(job);
-    while let Some(Pair {
+    while let Some(EntryPair {
         name,
         local,
         remote,
     }) = comparison.next().await?
     {
         match (local, remote) {
-            (Some(Local::Failed(failure)), _) if name.is_empty() => return Err(failure),
+            (Some(LocalEntry::Failed(failure)), _) if name.is_empty() => return Err(failure),
             (None, Some(object)) if removals.includes(&name) => {
                 workers
                     .start(name, None, |name, _| {
@@ -84,14 +84,14 @@ pub(super) async fn pass(
 
 /// Removes an object, unless it was overwritten after it was listed.
 pub(super) async fn remove(
-    job: Arc<Job>,
+    job: Arc<TransferJob>,
     name: String,
     object: ObjectRecord,
     purge: bool,
-) -> Result<Outcome, TransferError> {
+) -> Result<FileOutcome, TransferError> {
     let (bucket, name) = job.remote.object(&name)?;
     if job.dry_run {
-        return Ok(Outcome::Removed);
+        return Ok(FileOutcome::Removed);
     }
 
     match job
@@ -100,38 +100,38 @@ pub(super) async fn remove(
         .await
     {
         Err(error) if error.code() == ErrorCode::NotFound => {
-            Ok(Outcome::Skipped("it was removed meanwhile"))
+            Ok(FileOutcome::Skipped("it was removed meanwhile"))
         }
         removed => Ok(removed.map(|()| {
             if purge {
-                Outcome::Removed
+                FileOutcome::Removed
             } else {
-                Outcome::Trashed
+                FileOutcome::Trashed
             }
         })?),
     }
 }
 
 /// Uploads one file, unless its object is up to date.
-async fn update(
-    job: Arc<Job>,
-    unfinished: Arc<Unfinished>,
+async fn upload_if_changed(
+    job: Arc<TransferJob>,
+    unfinished: Arc<UnfinishedCheck>,
     name: String,
-    stamp: Stamp,
+    stamp: FileStamp,
     remote: Option<ObjectRecord>,
     meter: Progress,
-) -> Result<Outcome, TransferError> {
+) -> Result<FileOutcome, TransferError> {
     let mut chunk_size = job.put.chunk_size;
     if let Some(object) = &remote {
         let renews_key = job.renews_key && !unfinished.is_retained;
-        if job.is_same(&name, stamp, object).await?
+        if job.matches_object(&name, stamp, object).await?
             && !(renews_key && job.has_earlier_key(object).await?)
         {
-            return Ok(Outcome::Unchanged);
+            return Ok(FileOutcome::Unchanged);
         }
 
         // Two versions share chunks only if they have the same chunk size.
-        if chunk_size.is_none() && stamp.size > SMALL_BYTES {
+        if chunk_size.is_none() && stamp.size > MAX_SMALL_FILE_BYTES {
             chunk_size = job.chunk_size_of(&name).await?;
         }
     }
@@ -145,11 +145,11 @@ async fn update(
     };
     let outcome = upload(&job, &unfinished, job.directory.join(&name), stamp, options).await?;
 
-    if let (Outcome::Uploaded(size), Some(old)) = (&outcome, remote)
+    if let (FileOutcome::Uploaded(size), Some(old)) = (&outcome, remote)
         && job.purges_grown
         && !job.dry_run
         && *size > old.size
-        && job.starts_with(&name, &old).await?
+        && job.starts_with_object(&name, &old).await?
     {
         let (bucket, name) = job.remote.object(&name)?;
         job.client
@@ -162,19 +162,19 @@ async fn update(
 
 /// Uploads one file, whose attributes were `stamp` when it was listed. Retries if it changes meanwhile.
 pub(super) async fn upload(
-    job: &Job,
-    unfinished: &Unfinished,
+    job: &TransferJob,
+    unfinished: &UnfinishedCheck,
     path: PathBuf,
-    mut stamp: Stamp,
+    mut stamp: FileStamp,
     options: PutOptions,
-) -> Result<Outcome, TransferError> {
+) -> Result<FileOutcome, TransferError> {
     let mut attempts = 1..ATTEMPTS;
     loop {
         if let Some(outcome) = unfinished.check(job, &path, stamp).await {
             return outcome;
         }
         if job.dry_run {
-            return Ok(Outcome::Uploaded(stamp.size));
+            return Ok(FileOutcome::Uploaded(stamp.size));
         }
 
         let wait = stamp.time_to_settle();
@@ -182,13 +182,13 @@ pub(super) async fn upload(
             tokio::time::sleep(wait).await;
         }
 
-        let error = match attempt(job, &path, stamp, options.clone()).await {
-            Ok(()) => return Ok(Outcome::Uploaded(stamp.size)),
+        let error = match try_upload(job, &path, stamp, options.clone()).await {
+            Ok(()) => return Ok(FileOutcome::Uploaded(stamp.size)),
             Err(error) if error.code() == ErrorCode::Changed && attempts.next().is_some() => {
                 let path = path.clone();
                 match job.blocking(move || std::fs::symlink_metadata(path)).await {
                     Ok(metadata) => {
-                        stamp = Stamp::of(&metadata);
+                        stamp = FileStamp::of(&metadata);
                         continue;
                     }
                     Err(error) => error,
@@ -199,28 +199,28 @@ pub(super) async fn upload(
         };
 
         return match error.kind() {
-            ErrorKind::NotFound => Ok(Outcome::Unstored("it was removed meanwhile")),
+            ErrorKind::NotFound => Ok(FileOutcome::Unstored("it was removed meanwhile")),
             _ => Err(TransferError::local("cannot read it", &error)),
         };
     }
 }
 
 /// Uploads the file, and commits it only if it still matches `stamp` after it was read.
-async fn attempt(
-    job: &Job,
+async fn try_upload(
+    job: &TransferJob,
     path: &Path,
-    stamp: Stamp,
+    stamp: FileStamp,
     mut options: PutOptions,
 ) -> Result<(), ClientError> {
     let path = path.to_path_buf();
-    if stamp.size <= SMALL_BYTES {
+    if stamp.size <= MAX_SMALL_FILE_BYTES {
         let read = job
             .blocking(move || content::read_stable(&path, stamp))
             .await
-            .map_err(unreadable)?;
+            .map_err(read_error)?;
         return job
             .client
-            .put(&mut &read.ok_or_else(changed)?[..], &options)
+            .put(&mut &read.ok_or_else(changed_error)?[..], &options)
             .await
             .map(drop);
     }
@@ -235,7 +235,7 @@ async fn attempt(
 
         // The stamp of a recently changed file may miss a write, so two reads must give the same CID.
         let expected = if stamp.is_recent() {
-            content::cid(&file, stamp.size, chunk_size, keys)?
+            content::file_cid(&file, stamp.size, chunk_size, keys)?
         } else {
             None
         };
@@ -244,15 +244,15 @@ async fn attempt(
     let (handle, file, expected) = job
         .blocking(opening)
         .await
-        .map_err(unreadable)?
-        .ok_or_else(changed)?;
+        .map_err(read_error)?
+        .ok_or_else(changed_error)?;
 
     options.before_commit = Some(Arc::new(move |cid, size| {
         let same = size == stamp.size && expected.is_none_or(|expected| expected == cid);
-        if same && stamp.still_describes(&handle).map_err(unreadable)? {
+        if same && stamp.still_describes(&handle).map_err(read_error)? {
             Ok(())
         } else {
-            Err(changed())
+            Err(changed_error())
         }
     }));
     job.client
@@ -261,14 +261,14 @@ async fn attempt(
         .map(drop)
 }
 
-fn unreadable(source: io::Error) -> ClientError {
+fn read_error(source: io::Error) -> ClientError {
     ClientError::Local {
         what: "reading the input",
         source,
     }
 }
 
-fn changed() -> ClientError {
+fn changed_error() -> ClientError {
     let error = RpcError::new(
         ErrorCode::Changed,
         "the file keeps changing, so it was not stored",

@@ -9,8 +9,8 @@ use wmall_proto::file::TrashEntry;
 use wmall_proto::versions::KEPT_MS;
 use wmall_proto::{ErrorCode, ObjectName};
 
-use super::job::{Job, Remote, Workers};
-use super::report::{Outcome, Report};
+use super::job::{RemotePrefix, TransferJob, Workers};
+use super::report::{FileOutcome, PassReport};
 use crate::error::TransferError;
 
 pub const ALL_VERSIONS: RangeInclusive<u64> = 0..=u64::MAX;
@@ -26,16 +26,16 @@ fn removal_number(entry: &TrashEntry) -> u64 {
 }
 
 /// The removed versions in a range, sorted by name and then by age.
-pub(super) struct Versions<'a> {
-    job: &'a Job,
+pub(super) struct RemovedVersions<'a> {
+    job: &'a TransferJob,
     range: RangeInclusive<u64>,
     page: VecDeque<TrashEntry>,
     after: Option<(ObjectName, u64)>,
     more: bool,
 }
 
-impl<'a> Versions<'a> {
-    pub(super) fn new(job: &'a Job, range: RangeInclusive<u64>) -> Self {
+impl<'a> RemovedVersions<'a> {
+    pub(super) fn new(job: &'a TransferJob, range: RangeInclusive<u64>) -> Self {
         Self {
             job,
             range,
@@ -46,7 +46,7 @@ impl<'a> Versions<'a> {
     }
 
     pub(super) async fn peek(&mut self) -> Result<Option<&TrashEntry>, TransferError> {
-        let Remote { bucket, prefix } = &self.job.remote;
+        let RemotePrefix { bucket, prefix } = &self.job.remote;
         while self.page.is_empty() && self.more {
             let (page, more) = self
                 .job
@@ -66,7 +66,7 @@ impl<'a> Versions<'a> {
     /// Returns the next version, with its name below the prefix.
     pub(super) async fn next(&mut self) -> Result<Option<(String, TrashEntry)>, TransferError> {
         self.peek().await?;
-        let below = |entry: &TrashEntry| {
+        let relative_name = |entry: &TrashEntry| {
             entry
                 .name
                 .as_str()
@@ -76,7 +76,7 @@ impl<'a> Versions<'a> {
         Ok(self
             .page
             .pop_front()
-            .map(|entry| (below(&entry).unwrap_or_default(), entry)))
+            .map(|entry| (relative_name(&entry).unwrap_or_default(), entry)))
     }
 
     /// Consumes all versions of the next name, and returns the most recently removed version.
@@ -103,8 +103,8 @@ impl<'a> Versions<'a> {
 }
 
 pub(super) async fn restore_all(
-    job: &Arc<Job>,
-    mut versions: Versions<'_>,
+    job: &Arc<TransferJob>,
+    mut versions: RemovedVersions<'_>,
     workers: &mut Workers,
 ) -> Result<(), TransferError> {
     while let Some((name, entry)) = versions.next_newest().await? {
@@ -120,16 +120,16 @@ pub(super) async fn restore_all(
 }
 
 async fn restore(
-    job: Arc<Job>,
+    job: Arc<TransferJob>,
     name: String,
     object: ObjectName,
     version: Option<u64>,
-) -> Result<Outcome, TransferError> {
+) -> Result<FileOutcome, TransferError> {
     if job.dry_run {
         return Ok(job
             .chunk_size_of(&name)
             .await?
-            .map_or(Outcome::Restored, |_| Outcome::Unchanged));
+            .map_or(FileOutcome::Restored, |_| FileOutcome::Unchanged));
     }
 
     match job
@@ -137,15 +137,15 @@ async fn restore(
         .restore(job.remote.bucket.clone(), object, version)
         .await
     {
-        Err(error) if error.code() == ErrorCode::AlreadyExists => Ok(Outcome::Unchanged),
-        restored => Ok(restored.map(|()| Outcome::Restored)?),
+        Err(error) if error.code() == ErrorCode::AlreadyExists => Ok(FileOutcome::Unchanged),
+        restored => Ok(restored.map(|()| FileOutcome::Restored)?),
     }
 }
 
 pub(super) async fn purge_all(
-    job: &Job,
-    mut versions: Versions<'_>,
-    report: &Report,
+    job: &TransferJob,
+    mut versions: RemovedVersions<'_>,
+    report: &PassReport,
 ) -> Result<(), TransferError> {
     let purge = async |list| {
         if job.dry_run {
@@ -182,7 +182,7 @@ pub(super) async fn purge_all(
             report.record(
                 name,
                 purged
-                    .map(|()| Outcome::Removed)
+                    .map(|()| FileOutcome::Removed)
                     .map_err(TransferError::from),
             );
         }
@@ -193,10 +193,10 @@ pub(super) async fn purge_all(
 
 /// Returns the command that restores the objects that a run has removed, unless they have expired.
 pub(super) async fn undo_command(
-    job: &Job,
-    report: &Report,
+    job: &TransferJob,
+    report: &PassReport,
 ) -> Result<Option<String>, TransferError> {
-    let mut versions = Versions::new(job, ALL_VERSIONS);
+    let mut versions = RemovedVersions::new(job, ALL_VERSIONS);
     let mut first = u64::MAX;
     let mut last = None;
     while let Some((name, entry)) = versions.next_newest().await? {

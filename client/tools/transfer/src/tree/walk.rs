@@ -5,14 +5,14 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use super::content::Stamp;
-use super::filter::Filter;
+use super::content::FileStamp;
+use super::filter::PathFilter;
 use crate::error::{TransferCode, TransferError};
 use crate::part_file::is_part_name;
 
 /// The kind of entry found at a local path.
-pub(super) enum Local {
-    File(Stamp),
+pub(super) enum LocalEntry {
+    File(FileStamp),
     /// A symbolic link, device, pipe, socket or unfinished download, with the reason to skip it.
     Special(&'static str),
     /// A file or directory that cannot be read, or whose name is not UTF-8.
@@ -21,11 +21,11 @@ pub(super) enum Local {
 
 /// Iterates over the paths below a directory, relative to it. Directories appear only if they fail, with a
 /// trailing slash.
-pub(super) struct Walk<'a> {
+pub(super) struct DirectoryWalk<'a> {
     root: &'a Path,
     /// Device and inode of `root` at the start, if it existed.
     identity: Option<(u64, u64)>,
-    filter: &'a Filter,
+    filter: &'a PathFilter,
     /// Paths still to visit, the next one last, and whether each is valid UTF-8.
     pending: Vec<(String, bool)>,
 }
@@ -36,8 +36,8 @@ fn identity(directory: &Path) -> Option<(u64, u64)> {
         .map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
-impl<'a> Walk<'a> {
-    pub(super) fn new(root: &'a Path, filter: &'a Filter) -> Self {
+impl<'a> DirectoryWalk<'a> {
+    pub(super) fn new(root: &'a Path, filter: &'a PathFilter) -> Self {
         Self {
             root,
             identity: identity(root),
@@ -75,7 +75,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn visit(&mut self, path: &str) -> io::Result<Option<Local>> {
+    fn visit(&mut self, path: &str) -> io::Result<Option<LocalEntry>> {
         if path.is_empty() || path.ends_with('/') {
             return self.read_directory(path).map(|()| None);
         }
@@ -83,17 +83,17 @@ impl<'a> Walk<'a> {
         let metadata = std::fs::symlink_metadata(self.root.join(path))?;
         Ok(Some(match metadata.file_type() {
             _ if path.rsplit('/').next().is_some_and(is_part_name) => {
-                Local::Special("the name is reserved for unfinished downloads")
+                LocalEntry::Special("the name is reserved for unfinished downloads")
             }
-            kind if kind.is_file() => Local::File(Stamp::of(&metadata)),
-            kind if kind.is_symlink() => Local::Special("it is a symbolic link"),
-            _ => Local::Special("it is not a regular file"),
+            kind if kind.is_file() => LocalEntry::File(FileStamp::of(&metadata)),
+            kind if kind.is_symlink() => LocalEntry::Special("it is a symbolic link"),
+            _ => LocalEntry::Special("it is not a regular file"),
         }))
     }
 }
 
-impl Iterator for Walk<'_> {
-    type Item = (String, Local);
+impl Iterator for DirectoryWalk<'_> {
+    type Item = (String, LocalEntry);
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
@@ -103,7 +103,7 @@ impl Iterator for Walk<'_> {
                     TransferError::new(TransferCode::BadName, "the name is not valid UTF-8");
                 return Some((
                     path,
-                    Local::Failed(failure.hint("rename it, or skip it with --exclude")),
+                    LocalEntry::Failed(failure.hint("rename it, or skip it with --exclude")),
                 ));
             }
 
@@ -117,7 +117,7 @@ impl Iterator for Walk<'_> {
                 let reason = "the directory was moved or unmounted while it was being read";
                 return Some((
                     String::new(),
-                    Local::Failed(TransferError::new(TransferCode::Local, reason)),
+                    LocalEntry::Failed(TransferError::new(TransferCode::Local, reason)),
                 ));
             }
 
@@ -129,7 +129,7 @@ impl Iterator for Walk<'_> {
                 Err(error) => {
                     return Some((
                         path,
-                        Local::Failed(TransferError::local("cannot read it", &error)),
+                        LocalEntry::Failed(TransferError::local("cannot read it", &error)),
                     ));
                 }
             }
@@ -151,28 +151,28 @@ mod tests {
         }
 
         names.sort_unstable();
-        let found: Vec<_> = Walk::new(root.path(), &Filter::default())
+        let found: Vec<_> = DirectoryWalk::new(root.path(), &PathFilter::default())
             .map(|(path, _)| path)
             .collect();
         assert_eq!(found, names);
     }
 
     #[test]
-    fn a_directory_that_is_replaced_midway_fails_as_a_whole() {
+    fn replacing_the_root_midway_fails_the_walk() {
         let parent = tempfile::tempdir().unwrap();
-        let filter = Filter::default();
+        let filter = PathFilter::default();
         let root = parent.path().join("root");
         std::fs::create_dir(&root).unwrap();
         ["a", "b", "c"]
             .iter()
             .for_each(|name| std::fs::write(root.join(name), "").unwrap());
 
-        let mut walk = Walk::new(&root, &filter);
-        assert!(matches!(walk.next(), Some((_, Local::File(_)))));
+        let mut walk = DirectoryWalk::new(&root, &filter);
+        assert!(matches!(walk.next(), Some((_, LocalEntry::File(_)))));
 
         std::fs::rename(&root, parent.path().join("moved")).unwrap();
         std::fs::create_dir(&root).unwrap();
-        assert!(matches!(walk.next(), Some((path, Local::Failed(_))) if path.is_empty()));
+        assert!(matches!(walk.next(), Some((path, LocalEntry::Failed(_))) if path.is_empty()));
         assert!(walk.next().is_none());
     }
 }

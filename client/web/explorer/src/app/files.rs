@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 
 use crate::http::Request;
 
-struct File {
+struct AppFile {
     path: &'static str,
     kind: &'static str,
     plain: &'static [u8],
@@ -16,14 +16,14 @@ struct File {
     tag: String,
 }
 
-impl File {
-    fn new(path: &'static str, kind: &'static str, plain: &'static [u8]) -> Self {
+impl AppFile {
+    fn new(path: &'static str, content_type: &'static str, plain: &'static [u8]) -> Self {
         let mut gzip = Vec::new();
         let read =
             flate2::read::GzEncoder::new(plain, flate2::Compression::best()).read_to_end(&mut gzip);
         Self {
             path,
-            kind,
+            kind: content_type,
             plain,
             gzip: read.is_ok().then_some(gzip),
             tag: format!("W/\"{}\"", blake3::hash(plain)),
@@ -33,11 +33,11 @@ impl File {
 
 macro_rules! files {
     ($($path:literal => $file:literal, $kind:literal;)*) => {
-        vec![$(File::new($path, $kind, include_bytes!(concat!("../../assets/app/", $file)))),*]
+        vec![$(AppFile::new($path, $kind, include_bytes!(concat!("../../assets/app/", $file)))),*]
     };
 }
 
-static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
+static FILES: LazyLock<Vec<AppFile>> = LazyLock::new(|| {
     files! {
         "" => "wallet.html", "text/html; charset=utf-8";
         "till" => "till.html", "text/html; charset=utf-8";
@@ -56,7 +56,7 @@ pub(super) fn respond(request: &Request, path: &str) -> Option<Response> {
         .iter()
         .find(|file| file.path == path && !request.is_post)?;
 
-    let head = [
+    let headers = [
         (header::CONTENT_TYPE, file.kind),
         (header::ETAG, &file.tag),
         (header::CACHE_CONTROL, "no-cache"),
@@ -72,10 +72,10 @@ pub(super) fn respond(request: &Request, path: &str) -> Option<Response> {
         {
             _ if request.path != canonical => Redirect::to(&canonical).into_response(),
             _ if request.header(header::IF_NONE_MATCH) == file.tag => {
-                (StatusCode::NOT_MODIFIED, head).into_response()
+                (StatusCode::NOT_MODIFIED, headers).into_response()
             }
-            Some(gzip) => (head, [(header::CONTENT_ENCODING, "gzip")], gzip).into_response(),
-            None => (head, file.plain).into_response(),
+            Some(gzip) => (headers, [(header::CONTENT_ENCODING, "gzip")], gzip).into_response(),
+            None => (headers, file.plain).into_response(),
         },
     )
 }

@@ -24,7 +24,7 @@ use crate::error::{PageError, Result, denied, invalid, not_found, unavailable};
 use crate::http::Request;
 use crate::pages::mall::storefront;
 use crate::pages::path::parsed;
-use crate::sign_in::{Seal, secret};
+use crate::sign_in::{CookieSigner, random_token};
 use crate::site::Site;
 
 const CHALLENGE_MS: u64 = 60_000;
@@ -36,7 +36,7 @@ const MAX_BODY: usize = 128 << 10;
 pub(crate) struct App {
     /// The URLs under which a challenge is valid.
     origins: Vec<String>,
-    seal: Seal,
+    seal: CookieSigner,
     relay: Relay,
     pub(crate) mail: OnceLock<MailService>,
 }
@@ -61,14 +61,14 @@ impl App {
 
         Self {
             origins: [url.into()].into_iter().chain(local).collect(),
-            seal: Seal::new(),
+            seal: CookieSigner::new(),
             relay: Relay::new(&site.chain),
             mail: OnceLock::new(),
         }
     }
 
     /// Returns the account of the request's session token, or `None` if there is no token.
-    fn account(&self, request: &Request) -> Result<Option<AccountId>> {
+    fn session_account(&self, request: &Request) -> Result<Option<AccountId>> {
         let Some(token) = request
             .header(header::AUTHORIZATION)
             .strip_prefix("Bearer ")
@@ -81,7 +81,7 @@ impl App {
             ..denied("the session has ended", "Sign in again.")
         };
         self.seal
-            .open("session", token, now_ms())
+            .verify("session", token, now_ms())
             .and_then(|account| account.parse().ok())
             .map(Some)
             .ok_or_else(expired)
@@ -91,7 +91,7 @@ impl App {
         let form = request.form().await?;
         let nonce = self
             .seal
-            .open("challenge", form.text("ticket"), now_ms())
+            .verify("challenge", form.text("ticket"), now_ms())
             .ok_or_else(|| invalid("the challenge has expired"))?;
 
         let signer = self
@@ -118,15 +118,20 @@ impl App {
         }
 
         Ok(
-            json!({ "token": self.seal.close("session", &account.to_string(), now_ms() + SESSION_MS) }),
+            json!({ "token": self.seal.sign("session", &account.to_string(), now_ms() + SESSION_MS) }),
         )
     }
 
     /// Stores an order's encrypted delivery address, or deletes it if the body is empty. Only the
     /// ciphertext that the order cites is accepted, so that callers cannot store arbitrary data.
-    async fn address(&self, site: &Site, request: &Request, id: u64) -> Result<Value> {
+    async fn put_or_delete_address(
+        &self,
+        site: &Site,
+        request: &Request,
+        id: u64,
+    ) -> Result<Value> {
         let buyer = self
-            .account(request)?
+            .session_account(request)?
             .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
         let bytes = request.body(MAX_BODY).await?;
 
@@ -169,16 +174,16 @@ impl App {
         Ok(Value::Null)
     }
 
-    async fn mail(&self, request: &Request) -> Result<(StatusCode, Value)> {
-        let off = || {
+    async fn serve_mail(&self, request: &Request) -> Result<(StatusCode, Value)> {
+        let no_mailbox = || {
             unavailable("no_mailbox", "this explorer runs no mailbox service")
                 .hint("Its operator adds --mailbox-bucket.")
         };
-        let service = self.mail.get().ok_or_else(off)?;
+        let service = self.mail.get().ok_or_else(no_mailbox)?;
 
         let result = if request.is_post {
             let caller = self
-                .account(request)?
+                .session_account(request)?
                 .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
             let call = serde_json::from_slice(&request.body(MAX_BODY).await?).map_err(invalid)?;
             service.serve(caller, call).await
@@ -195,17 +200,17 @@ impl App {
         })
     }
 
-    async fn call(&self, site: &Site, request: &Request, path: &[&str]) -> Result<Value> {
+    async fn serve_api(&self, site: &Site, request: &Request, path: &[&str]) -> Result<Value> {
         match (request.is_post, path) {
             (false, ["config"]) => {
-                let nonce = format!("{:.32}", secret());
+                let nonce = format!("{:.32}", random_token());
                 Ok(json!({
                     "chain": Hex::from(site.chain.genesis().id().0),
                     "validators": site.chain.addresses().len(),
                     "has_store": site.store.is_some(),
                     "has_mail": self.mail.get().is_some(),
                     "time_ms": now_ms(),
-                    "ticket": self.seal.close("challenge", &nonce, now_ms() + CHALLENGE_MS),
+                    "ticket": self.seal.sign("challenge", &nonce, now_ms() + CHALLENGE_MS),
                     "nonce": nonce,
                 }))
             }
@@ -229,11 +234,19 @@ impl App {
                 Ok(json!(site.bought_together(&offer.product).await))
             }
             (true, ["session"]) => self.sign_in(site, request).await,
-            (true, ["addresses", order]) => self.address(site, request, parsed(order)?).await,
+            (true, ["addresses", order]) => {
+                self.put_or_delete_address(site, request, parsed(order)?)
+                    .await
+            }
             (true, ["rpc", index]) => {
                 let call = request.body(MAX_BODY).await?;
                 self.relay
-                    .call(&site.chain, parsed(index)?, self.account(request)?, &call)
+                    .call(
+                        &site.chain,
+                        parsed(index)?,
+                        self.session_account(request)?,
+                        &call,
+                    )
                     .await
             }
             _ => Err(not_found("there is no such page")),
@@ -247,8 +260,8 @@ impl App {
         }
 
         let result = match path {
-            ["mail"] => Box::pin(self.mail(request)).await,
-            _ => Box::pin(self.call(site, request, path))
+            ["mail"] => Box::pin(self.serve_mail(request)).await,
+            _ => Box::pin(self.serve_api(site, request, path))
                 .await
                 .map(|body| (StatusCode::OK, body)),
         };

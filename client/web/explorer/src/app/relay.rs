@@ -33,25 +33,31 @@ const METHODS: [&str; 16] = [
     "parameters",
 ];
 /// Limits the calls in progress, including calls whose callers have disconnected.
-static CALLS: Semaphore = Semaphore::const_new(1024);
+static CALL_PERMITS: Semaphore = Semaphore::const_new(1024);
 const MAX_WAIT_MS: u64 = 2000;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Deserialize)]
-struct Call {
+struct RpcCall {
     id: u64,
     method: String,
     params: Vec<Value>,
 }
 
-type Slot = Arc<Mutex<Option<Arc<WsClient>>>>;
+type ConnectionSlot = Arc<Mutex<Option<Arc<WsClient>>>>;
 
 /// One shared connection per validator.
-pub(super) struct Relay(Vec<Slot>);
+pub(super) struct Relay(Vec<ConnectionSlot>);
 
 impl Relay {
     pub(super) fn new(chain: &ChainClient) -> Self {
-        Self(chain.addresses().iter().map(|_| Slot::default()).collect())
+        Self(
+            chain
+                .addresses()
+                .iter()
+                .map(|_| ConnectionSlot::default())
+                .collect(),
+        )
     }
 
     async fn connection(&self, chain: &ChainClient, index: usize) -> Result<Arc<WsClient>> {
@@ -75,7 +81,7 @@ impl Relay {
         account: Option<AccountId>,
         body: &[u8],
     ) -> Result<Value> {
-        let Call {
+        let RpcCall {
             id,
             method,
             mut params,
@@ -97,18 +103,18 @@ impl Relay {
                 .unwrap_or_default()
         );
 
-        let late = || unavailable("timeout", "the validator does not respond");
+        let timed_out = || unavailable("timeout", "the validator does not respond");
         let connection = tokio::time::timeout(TIMEOUT, self.connection(chain, index))
             .await
-            .map_err(|_| late())??;
+            .map_err(|_| timed_out())??;
 
         // The call outlives a caller that gives up, so that a dead connection is noticed.
         let slot = self.0[index].clone();
-        let place = CALLS
+        let permit = CALL_PERMITS
             .try_acquire()
             .map_err(|_| unavailable("busy", "too many calls are in progress"))?;
         let call = wmall_tasks::spawn(async move {
-            let _place = place;
+            let _permit = permit;
             let result =
                 tokio::time::timeout(TIMEOUT, connection.request::<Value, _>(&method, params))
                     .await;
@@ -120,7 +126,11 @@ impl Relay {
             result
         });
 
-        match call.await.map_err(|_| late())?.map_err(|_| late())? {
+        match call
+            .await
+            .map_err(|_| timed_out())?
+            .map_err(|_| timed_out())?
+        {
             Ok(result) => Ok(json!({ "jsonrpc": "2.0", "id": id, "result": result })),
             Err(Error::Call(error)) => Ok(json!({ "jsonrpc": "2.0", "id": id, "error": error })),
             Err(error) => Err(error.into()),

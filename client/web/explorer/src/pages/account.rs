@@ -10,7 +10,7 @@ use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_ledger::{AccountId, AssetId};
 use wmall_pages::{Block, Document, Field};
 
-use super::asset::value;
+use super::asset::value_of_points;
 use super::history;
 use super::path::ROWS;
 use crate::cells::{self, account_path};
@@ -20,7 +20,7 @@ use crate::language::tr;
 use crate::site::Visit;
 
 /// Maximum number of balances whose rates one page looks up.
-const BALANCES: usize = 100;
+const MAX_VALUED_BALANCES: usize = 100;
 
 /// An account's balances as of a final block.
 pub(crate) struct Balances {
@@ -47,7 +47,7 @@ pub(crate) async fn balances(
     let mut assets = Vec::new();
     for (at, holding) in view.holdings.iter().enumerate() {
         let asset = AssetId(holding.asset);
-        let worth = match names.program_of(asset).filter(|_| at < BALANCES) {
+        let worth = match names.program_of(asset).filter(|_| at < MAX_VALUED_BALANCES) {
             _ if names.point() == Some(asset) => Some(holding.balance),
             _ if names.wmall() == Some(asset) => {
                 let book: Book = visit.query(queries::OrderBook { asset }).await?;
@@ -61,7 +61,7 @@ pub(crate) async fn balances(
                         merchant: program.merchant,
                     })
                     .await?;
-                rate.and_then(|rate| value(&rate, program, holding.balance))
+                rate.and_then(|rate| value_of_points(&rate, program, holding.balance))
             }
             None => None,
         };
@@ -85,8 +85,12 @@ pub(crate) async fn balances(
     let more = view
         .next
         .map(|after| Block::Links(vec![("more_balances", format!("{path}?after={after}"))]));
-    let limit = (assets.len() > BALANCES)
-        .then(|| Block::text(tr!("Only the first {} balances are valued.", BALANCES)));
+    let limit = (assets.len() > MAX_VALUED_BALANCES).then(|| {
+        Block::text(tr!(
+            "Only the first {} balances are valued.",
+            MAX_VALUED_BALANCES
+        ))
+    });
     Ok(Balances {
         assets,
         total,
@@ -97,7 +101,7 @@ pub(crate) async fn balances(
 /// Returns the table of an account's newest transactions.
 pub(crate) async fn recent(visit: &Visit<'_>, account: AccountId, rows: u32) -> Result<Vec<Block>> {
     Ok(
-        history::table(visit, account, (ActivityFilter::default(), rows))
+        history::table(visit, account, ActivityFilter::default(), rows)
             .await?
             .0,
     )
@@ -117,7 +121,7 @@ pub(super) fn tabs(visit: &Visit<'_>, account: &AccountId) -> Vec<(&'static str,
         ("Staff", format!("{path}/staff")),
         (
             "Public page",
-            format!("/assets/{}", visit.names.key(program.asset)),
+            format!("/assets/{}", visit.names.symbol_or_id(program.asset)),
         ),
     ];
     tabs.into_iter()
@@ -141,14 +145,17 @@ pub(super) async fn page(
     let (table, next) = history::table(
         visit,
         account,
-        (history::filter(visit, query).await?, ROWS as u32),
+        history::filter(visit, query).await?,
+        ROWS as u32,
     )
     .await?;
 
-    let assets = balances
-        .assets
-        .iter()
-        .map(|asset| (visit.names.key(*asset), visit.names.key(*asset)));
+    let assets = balances.assets.iter().map(|asset| {
+        (
+            visit.names.symbol_or_id(*asset),
+            visit.names.symbol_or_id(*asset),
+        )
+    });
     let fields = [
         Field::select(
             "asset",
@@ -176,7 +183,7 @@ pub(super) async fn page(
         )),
     ];
     let history = [
-        vec![query.filter(&path, fields, "Filter")],
+        vec![query.filter_form(&path, fields, "Filter")],
         table,
         vec![Block::Links(links.into_iter().flatten().collect())],
     ]

@@ -23,7 +23,7 @@ use crate::site::Visit;
 use crate::words::{percent, price};
 
 /// Returns the value of points at their merchant's current rate, in units of POINT.
-pub(super) fn value(rate: &Rate, program: &Program, units: u64) -> Option<u64> {
+pub(super) fn value_of_points(rate: &Rate, program: &Program, units: u64) -> Option<u64> {
     Price::new(rate.at(now_ms()).price, program.decimals, BPS).proceeds(units)
 }
 
@@ -32,14 +32,14 @@ pub(super) fn price_cell(units: u64) -> Cell {
 }
 
 /// A merchant's rate and deposit.
-pub(super) struct Market {
+pub(super) struct MerchantPosition {
     pub(super) rate: Option<Rate>,
     pub(super) deposit: Option<Deposit>,
     /// The value of all outstanding points.
     pub(super) liability: Option<u64>,
 }
 
-impl Market {
+impl MerchantPosition {
     pub(super) async fn of(visit: &Visit<'_>, program: &Program) -> Result<Self> {
         let rate: Option<Rate> = visit
             .query(queries::Rate {
@@ -51,7 +51,9 @@ impl Market {
             .assets
             .get(&program.asset)
             .map_or(0, |asset| asset.supply);
-        let liability = rate.as_ref().and_then(|rate| value(rate, program, supply));
+        let liability = rate
+            .as_ref()
+            .and_then(|rate| value_of_points(rate, program, supply));
 
         Ok(Self {
             rate,
@@ -128,7 +130,7 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let (assets, links) = paged(names.assets.values(), "/assets", query)?;
     for asset in assets {
         let market = match names.program_of(asset.id) {
-            Some(program) => Market::of(visit, program)
+            Some(program) => MerchantPosition::of(visit, program)
                 .await
                 .map(|market| [market.price(), market.balance(), market.coverage()])?,
             None => [none(), none(), none()],
@@ -297,7 +299,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
     let asset = find(visit, name)?;
     let names = &visit.names;
     let program = names.program_of(asset.id);
-    let key = names.key(asset.id);
+    let key = names.symbol_or_id(asset.id);
 
     let mut figures = vec![("supply", names.amount_cell(asset.id, asset.supply))];
     let mut facts = vec![
@@ -353,7 +355,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
             .fold(page, |page, backing| with_backing(visit, page, backing)));
     };
 
-    let market = Market::of(visit, program).await?;
+    let market = MerchantPosition::of(visit, program).await?;
     figures.extend([
         ("rate", market.price()),
         ("deposit", market.balance()),
@@ -408,7 +410,7 @@ pub(super) async fn holders(visit: &Visit<'_>, name: &str, query: &Params) -> Re
     visit.require(Audience::Auditors)?;
 
     let asset = find(visit, name)?;
-    let key = visit.names.key(asset.id);
+    let key = visit.names.symbol_or_id(asset.id);
     let mut page = visit
         .rpc
         .holders(asset.id.0, query.optional("after")?)

@@ -23,14 +23,14 @@ use crate::site::Visit;
 use crate::words;
 
 /// Number of a segment's chunks whose disks are listed.
-const CHUNKS: usize = 64;
+const MAX_LISTED_CHUNKS: usize = 64;
 /// Number of transactions up to which a page fetches the whole block. Fetching a larger block over
 /// a slow link could make the page time out.
 const SMALL_BLOCK: usize = 2_000;
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Contents = BTreeMap<TransactionId, (Receipt, Option<Transaction>)>;
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+type BlockContents = BTreeMap<TransactionId, (Receipt, Option<Transaction>)>;
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 pub(super) fn stage(is_final: bool) -> Cell {
     if is_final {
@@ -41,11 +41,11 @@ pub(super) fn stage(is_final: bool) -> Cell {
 }
 
 /// Finds the sealed or tail segment that has a block, and the disks that hold it.
-async fn place(
+async fn locate_in_archive(
     store: &Client,
     chain: &ChainId,
     height: Sequence,
-) -> std::result::Result<Vec<Block>, Failure> {
+) -> std::result::Result<Vec<Block>, BoxError> {
     for (kind, bucket) in [
         (Kind::Segment, long_bucket(chain)?),
         (Kind::Tail, short_bucket(chain)?),
@@ -74,7 +74,7 @@ async fn place(
             .as_str();
 
         let mut disks = BTreeMap::<_, [u64; 2]>::new();
-        for chunk in manifest.chunks().iter().take(CHUNKS) {
+        for chunk in manifest.chunks().iter().take(MAX_LISTED_CHUNKS) {
             for piece in store
                 .chunk(*chunk)
                 .await?
@@ -115,8 +115,12 @@ async fn place(
             ["node", "disk", "live_pieces", "unavailable_pieces"],
             rows,
         );
-        let limit = (manifest.chunks().len() > CHUNKS)
-            .then(|| Block::text(tr!("The table covers the first {} chunks.", CHUNKS)));
+        let limit = (manifest.chunks().len() > MAX_LISTED_CHUNKS).then(|| {
+            Block::text(tr!(
+                "The table covers the first {} chunks.",
+                MAX_LISTED_CHUNKS
+            ))
+        });
         return Ok([Block::Facts(facts), table]
             .into_iter()
             .chain(limit)
@@ -141,8 +145,11 @@ async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
             "The configuration has no identity for the store, so the block's disks are not known here.",
         )],
         Some(store) => {
-            match tokio::time::timeout(STORE_TIMEOUT, place(store, &genesis.id(), Sequence(height)))
-                .await
+            match tokio::time::timeout(
+                STORE_TIMEOUT,
+                locate_in_archive(store, &genesis.id(), Sequence(height)),
+            )
+            .await
             {
                 Ok(Ok(blocks)) => blocks,
                 Ok(Err(why)) => vec![Block::Notice(tr!(
@@ -157,7 +164,7 @@ async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
 
 /// Returns a final block's receipts with their transactions. Returns `None` if the block cannot be
 /// fetched, as when the RPC token has a restricted role.
-async fn contents(visit: &Visit<'_>, height: u64) -> Option<Contents> {
+async fn contents(visit: &Visit<'_>, height: u64) -> Option<BlockContents> {
     let block = decode::<wmall_archive::FinalBlock>(&visit.rpc.block_proof(height).await.ok()?.0)
         .ok()?
         .block;
@@ -179,7 +186,7 @@ async fn contents(visit: &Visit<'_>, height: u64) -> Option<Contents> {
 
 /// Like [`contents`], for the given transactions only. Returns `None` if the validator has pruned
 /// any of them from its index.
-async fn some_contents(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<Contents> {
+async fn contents_by_id(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<BlockContents> {
     let fetch = |id: TransactionId| async move {
         let view = visit.rpc.transaction(id.into()).await.ok()?;
         let receipt = decode::<FinalReceipt>(&view.proof?.0).ok()?.receipt;
@@ -210,7 +217,7 @@ pub(super) async fn summaries(
     let contents = match block.transactions.len() {
         _ if ids.is_empty() => None,
         ..=SMALL_BLOCK => contents(visit, height).await,
-        _ => match some_contents(visit, &ids).await {
+        _ => match contents_by_id(visit, &ids).await {
             None => contents(visit, height).await,
             found => found,
         },

@@ -16,15 +16,15 @@ use crate::language::{fill, tr};
 use crate::names::short;
 use crate::site::Visit;
 
-const RECENT: usize = 8;
+const RECENT_ROWS: usize = 8;
 /// Maximum number of blocks that one page reads to find those with transactions.
-const SCANNED: usize = 400;
+const MAX_SCANNED_BLOCKS: usize = 400;
 
 /// Returns the blocks up to `last`, newest first, until `wanted` of them have transactions.
-async fn newest(visit: &Visit<'_>, mut last: u64, wanted: usize) -> Result<Vec<BlockView>> {
+async fn newest_blocks(visit: &Visit<'_>, mut last: u64, wanted: usize) -> Result<Vec<BlockView>> {
     let mut all = Vec::<BlockView>::new();
     while last > 0
-        && all.len() < SCANNED
+        && all.len() < MAX_SCANNED_BLOCKS
         && all
             .iter()
             .filter(|block| !block.transactions.is_empty())
@@ -80,14 +80,14 @@ fn with_blocks(page: Document, title: &str, all: &[BlockView], rows: usize) -> D
     )
 }
 
-async fn transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
+async fn recent_transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
     let mut rows = Vec::new();
     for block in blocks {
         let ids = block
             .transactions
             .iter()
             .rev()
-            .take(RECENT - rows.len())
+            .take(RECENT_ROWS - rows.len())
             .map(|id| TransactionId(id.0));
         let found = summaries(visit, block, ids.collect()).await.into_iter();
         rows.extend(found.map(|[id, summary]| {
@@ -107,7 +107,7 @@ async fn transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
     )
 }
 
-fn validator((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
+fn validator_row((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
     let Some(status) = status else {
         return [
             Cell::text(address),
@@ -188,14 +188,14 @@ pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
         "archived_height",
         "connected",
     ];
-    let validators = visit.site.statuses().into_iter().map(validator);
+    let validators = visit.site.statuses().into_iter().map(validator_row);
     let validators = Block::table(
         ("validators", "The validators have not responded yet."),
         columns,
         validators,
     );
 
-    let blocks = newest(visit, status.height, RECENT).await?;
+    let blocks = newest_blocks(visit, status.height, RECENT_ROWS).await?;
     let page = Document::new("Chain")
         .live()
         .section(
@@ -205,8 +205,14 @@ pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
                 Block::Facts(vec![("chain_id", cells::id(status.chain))]),
             ],
         )
-        .section("Recent transactions", [transactions(visit, &blocks).await]);
-    Ok(with_blocks(page, "Recent blocks", &blocks, RECENT).section("Validators", [validators]))
+        .section(
+            "Recent transactions",
+            [recent_transactions(visit, &blocks).await],
+        );
+    Ok(
+        with_blocks(page, "Recent blocks", &blocks, RECENT_ROWS)
+            .section("Validators", [validators]),
+    )
 }
 
 pub(super) async fn blocks(visit: &Visit<'_>, query: &Params) -> Result<Document> {
@@ -218,7 +224,7 @@ pub(super) async fn blocks(visit: &Visit<'_>, query: &Params) -> Result<Document
     Ok(with_blocks(
         Document::new("Blocks"),
         "",
-        &newest(visit, last, ROWS).await?,
+        &newest_blocks(visit, last, ROWS).await?,
         ROWS,
     ))
 }

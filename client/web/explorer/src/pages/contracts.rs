@@ -14,7 +14,7 @@ use crate::site::Visit;
 
 const ROWS: usize = 50;
 
-fn state(contract: &Contract) -> Cell {
+fn state_badge(contract: &Contract) -> Cell {
     badge(
         contract.state(),
         if contract.is_enabled {
@@ -25,18 +25,18 @@ fn state(contract: &Contract) -> Cell {
     )
 }
 
-async fn from(visit: &Visit<'_>, id: u32) -> Result<Vec<Contract>> {
+async fn contracts_from(visit: &Visit<'_>, id: u32) -> Result<Vec<Contract>> {
     visit.query(queries::Contracts { from: id }).await
 }
 
 pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    let all = from(visit, query.optional("from")?.unwrap_or(0)).await?;
+    let all = contracts_from(visit, query.optional("from")?.unwrap_or(0)).await?;
     let rows = all.iter().take(ROWS).map(|one| {
         [
             Cell::new(one.id, one.id),
             cells::words(&one.name).link(format!("/contracts/{}", one.id)),
             visit.account(&one.owner),
-            state(one),
+            state_badge(one),
         ]
     });
 
@@ -52,33 +52,33 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
 }
 
 pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<Document> {
-    let one = from(visit, id)
+    let contract = contracts_from(visit, id)
         .await?
         .into_iter()
         .find(|one| one.id == id)
         .ok_or_else(|| not_found("there is no such contract"))?;
 
     let facts = Block::Facts(vec![
-        ("state", state(&one)),
-        ("owner", visit.account(&one.owner)),
+        ("state", state_badge(&contract)),
+        ("owner", visit.account(&contract.owner)),
         ("account", cells::id(account_of(id).address())),
-        ("code_hash", cells::id(Hex(one.code))),
+        ("code_hash", cells::id(Hex(contract.code))),
         (
             "methods",
-            Cell::new(one.methods.join(", "), one.methods.clone()).class("words"),
+            Cell::new(contract.methods.join(", "), contract.methods.clone()).class("words"),
         ),
     ]);
     let call = visit.forms(
-        if one.is_enabled {
+        if contract.is_enabled {
             &["call_contract"]
         } else {
             &[]
         },
         &format!("?contract={id}"),
     );
-    let page = Document::new(tr!("Contract {}: {}", id, one.name)).section("", [facts, call]);
+    let page = Document::new(tr!("Contract {}: {}", id, contract.name)).section("", [facts, call]);
 
-    if !visit.viewer.may_see(Audience::Account(one.owner)) {
+    if !visit.viewer.may_see(Audience::Account(contract.owner)) {
         return Ok(page);
     }
 
@@ -92,7 +92,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
     let slots: Vec<Slot> = visit
         .query(queries::ContractSlots {
             contract: id,
-            owner: one.owner,
+            owner: contract.owner,
             after,
         })
         .await?;

@@ -19,7 +19,7 @@ use crate::names::grouped;
 use crate::site::Visit;
 
 /// Returns the links to a wallet's forms for the council. The explorer has none.
-fn forms(visit: &Visit<'_>, all: &[&'static str]) -> Block {
+fn council_forms(visit: &Visit<'_>, all: &[&'static str]) -> Block {
     visit.forms(if visit.viewer.governs { all } else { &[] }, "")
 }
 
@@ -61,7 +61,7 @@ fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block;
     Ok([
         table,
         links,
-        forms(
+        council_forms(
             visit,
             if visit.has_protocol_4() {
                 &names
@@ -138,13 +138,19 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
     Ok(Document::new("Council")
         .section(
             "Decisions",
-            [needed, keys, forms(visit, &["review_decision"])],
+            [needed, keys, council_forms(visit, &["review_decision"])],
         )
         .section("Disputes", [disputes])
         .section(
             "Members",
             member_table(visit, "/members", &Params::default())?,
         )
-        .section("Basket", [basket(visit), forms(visit, &["list_in_basket"])])
-        .section("Parameters", [parameters, forms(visit, &["set_parameter"])]))
+        .section(
+            "Basket",
+            [basket(visit), council_forms(visit, &["list_in_basket"])],
+        )
+        .section(
+            "Parameters",
+            [parameters, council_forms(visit, &["set_parameter"])],
+        ))
 }

@@ -20,13 +20,13 @@ pub(super) const DAY_MS: u64 = 86_400_000;
 const MAX_EXPORT: usize = 20_000;
 
 /// An entry of a feed, as far as the caller may see it.
-pub(super) struct Row {
+pub(super) struct HistoryRow {
     receipt: Receipt,
     unsigned: Option<Unsigned>,
     summary: String,
 }
 
-impl Row {
+impl HistoryRow {
     fn new(visit: &Visit<'_>, entry: &ActivityEntry) -> Result<Self> {
         let receipt: Receipt = decode(&entry.receipt.0)?;
         let unsigned = entry
@@ -55,7 +55,7 @@ impl Row {
     }
 }
 
-fn signed(change: &ChangeView) -> i128 {
+fn signed_units(change: &ChangeView) -> i128 {
     i128::from(change.units)
         * if change.direction == Direction::Out {
             -1
@@ -80,7 +80,7 @@ async fn height_at(visit: &Visit<'_>, time_ms: u64) -> Result<u64> {
 }
 
 /// Parses a date parameter, and returns the start of that UTC day in milliseconds.
-fn day(query: &Params, name: &str) -> Result<Option<u64>> {
+fn day_start_ms(query: &Params, name: &str) -> Result<Option<u64>> {
     let Some(text) = query.optional::<String>(name)? else {
         return Ok(None);
     };
@@ -119,8 +119,8 @@ pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<Activity
             .ok_or_else(|| invalid("this link to an older page is invalid"))
     });
 
-    let from = day(query, "from")?;
-    let to = day(query, "to")?;
+    let from = day_start_ms(query, "from")?;
+    let to = day_start_ms(query, "to")?;
     let mut filter = ActivityFilter::default();
     if from.zip(to).is_some_and(|(from, to)| from > to) {
         return Err(invalid("the first day is after the last"));
@@ -156,7 +156,8 @@ fn changes(entry: &ActivityEntry, filter: &ActivityFilter) -> Vec<Option<ChangeV
 pub(super) async fn table(
     visit: &Visit<'_>,
     account: AccountId,
-    (filter, rows): (ActivityFilter, u32),
+    filter: ActivityFilter,
+    rows: u32,
 ) -> Result<(Vec<Block>, Option<String>)> {
     if visit.status.first_indexed.is_none() {
         return Ok((
@@ -175,9 +176,9 @@ pub(super) async fn table(
     let names = &visit.names;
     let mut all = Vec::new();
     for entry in &page.entries {
-        let Row {
+        let HistoryRow {
             receipt, summary, ..
-        } = Row::new(visit, entry)?;
+        } = HistoryRow::new(visit, entry)?;
         for (at, change) in changes(entry, &filter).into_iter().enumerate() {
             let value =
                 serde_json::json!({ "id": receipt.id, "height": entry.height, "summary": summary });
@@ -192,8 +193,8 @@ pub(super) async fn table(
 
             let balance = change
                 .and_then(|change| Some(names.amount_cell(AssetId(change.asset), change.balance?)));
-            let change =
-                change.map(|change| names.change_cell(AssetId(change.asset), signed(&change)));
+            let change = change
+                .map(|change| names.change_cell(AssetId(change.asset), signed_units(&change)));
             all.push([
                 time,
                 what,
@@ -208,8 +209,8 @@ pub(super) async fn table(
         ["time", "transaction", "change", "balance"],
         all,
     );
-    let is_cut = page.next.is_none() && page.first_indexed > filter.from_height.max(1);
-    let notice = is_cut.then(|| {
+    let is_truncated = page.next.is_none() && page.first_indexed > filter.from_height.max(1);
+    let notice = is_truncated.then(|| {
         Block::Notice(tr!(
             "The validator's index starts at block {}; older entries are not listed.",
             page.first_indexed
@@ -251,11 +252,11 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
         }
 
         for entry in &page.entries {
-            let Row {
+            let HistoryRow {
                 receipt,
                 unsigned,
                 summary,
-            } = Row::new(visit, entry)?;
+            } = HistoryRow::new(visit, entry)?;
             let [memo, reference] = ["memo", "reference"].map(|key| {
                 unsigned
                     .as_ref()
@@ -265,10 +266,10 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
             for change in changes(entry, &filter).into_iter().rev() {
                 let figures = change.map(|change| {
                     let asset = AssetId(change.asset);
-                    let sign = if signed(&change) < 0 { "-" } else { "" };
+                    let sign = if signed_units(&change) < 0 { "-" } else { "" };
                     let show = |units| show_amount(units, names.decimals(asset));
                     [
-                        names.key(asset),
+                        names.symbol_or_id(asset),
                         format!("{sign}{}", show(change.units)),
                         change.balance.map(show).unwrap_or_default(),
                     ]

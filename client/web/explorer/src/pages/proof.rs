@@ -11,7 +11,7 @@ use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
 use crate::site::Visit;
 
-fn member(visit: &Visit<'_>, account: &AccountId) -> Result<u32> {
+fn member_id(visit: &Visit<'_>, account: &AccountId) -> Result<u32> {
     visit
         .names
         .members
@@ -20,7 +20,7 @@ fn member(visit: &Visit<'_>, account: &AccountId) -> Result<u32> {
         .ok_or_else(|| not_found("this account is not a member"))
 }
 
-fn of_asset(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
+fn asset_claims(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
     let mut claims = vec![Claim::Asset { asset }, Claim::Terms { asset }];
 
     if let Some(merchant) = visit
@@ -29,7 +29,7 @@ fn of_asset(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
         .map(|program| program.merchant)
     {
         let deposit = Claim::Deposit {
-            member: member(visit, &merchant)?,
+            member: member_id(visit, &merchant)?,
         };
         claims.extend([
             Claim::Points { merchant },
@@ -104,18 +104,21 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
                     .into_iter()
                     .flat_map(|merchant| [Claim::Points { merchant }, Claim::Rate { merchant }]),
             );
-            (format!("balance-{}", visit.names.key(asset)), claims)
+            (
+                format!("balance-{}", visit.names.symbol_or_id(asset)),
+                claims,
+            )
         }
         ["assets", name] => {
             let asset = asset::find(visit, name)?.id;
             (
-                format!("asset-{}", visit.names.key(asset)),
-                of_asset(visit, asset)?,
+                format!("asset-{}", visit.names.symbol_or_id(asset)),
+                asset_claims(visit, asset)?,
             )
         }
         ["members", id] => {
             let account = parsed(id)?;
-            let member = member(visit, &account)?;
+            let member = member_id(visit, &account)?;
             (
                 format!("member-{member}"),
                 vec![Claim::Member { account }, Claim::Gateway { member }],
@@ -125,11 +128,11 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
             let account = parsed(id)?;
             let period = parsed(period)?;
             // Checks that the statement is closed and that the caller may see it.
-            merchant::closed(visit, account, period).await?;
+            merchant::closed_statement(visit, account, period).await?;
             (
                 format!("statement-{period}"),
                 vec![Claim::Statement {
-                    member: member(visit, &account)?,
+                    member: member_id(visit, &account)?,
                     period,
                 }],
             )

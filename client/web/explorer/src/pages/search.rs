@@ -17,14 +17,14 @@ const MAX_RESULTS: usize = 25;
 const MAX_SENDERS: usize = 100;
 
 /// The kind, the label and the path of a result.
-type Found = (&'static str, String, String);
+type SearchResult = (&'static str, String, String);
 
 /// Returns the path to show for an account: the account's page if the caller may see it, or else
 /// the public page of its points or the list of members.
 fn page_of(visit: &Visit<'_>, account: &AccountId) -> String {
     match visit.names.programs.get(account) {
         _ if visit.viewer.may_see(Audience::Account(*account)) => account_path(account),
-        Some(program) => format!("/assets/{}", visit.names.key(program.asset)),
+        Some(program) => format!("/assets/{}", visit.names.symbol_or_id(program.asset)),
         None if visit.names.members.contains_key(account) => "/members".into(),
         None => account_path(account),
     }
@@ -33,7 +33,7 @@ fn page_of(visit: &Visit<'_>, account: &AccountId) -> String {
 /// Finds the payments and till entries with a reference. References are unique only per sender, so
 /// the lookup covers the caller's accounts, the first members for an auditor, and any address or
 /// symbol that precedes the reference.
-async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
+async fn find_references(visit: &Visit<'_>, text: &str) -> Result<Vec<SearchResult>> {
     let names = &visit.names;
     let viewer = &visit.viewer;
     let members = names
@@ -82,7 +82,7 @@ async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
         for id in transactions.into_iter().flatten() {
             found.push((
                 "reference",
-                tr!("{0} of {1}", reference, names.who(&sender)),
+                tr!("{0} of {1}", reference, names.name_or_address(&sender)),
                 format!("/transactions/{id}"),
             ));
         }
@@ -130,7 +130,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         (
             "asset",
             asset.name.clone(),
-            format!("/assets/{}", names.key(asset.id)),
+            format!("/assets/{}", names.symbol_or_id(asset.id)),
         )
     }));
 
@@ -146,7 +146,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         )
     }));
 
-    found.extend(references(visit, text).await?);
+    found.extend(find_references(visit, text).await?);
 
     match &found[..] {
         [] => Err(not_found(tr!(

@@ -14,17 +14,17 @@ use crate::site::Visit;
 use crate::words;
 
 /// Longest action that is shown in full, in bytes of JSON.
-const MAX_ACTION: usize = 4096;
+const MAX_ACTION_BYTES: usize = 4096;
 
 /// A final transaction or scheduled action.
-pub(super) struct Found {
+pub(super) struct FinalTransaction {
     pub(super) sight: Sight,
     unsigned: Option<Unsigned>,
     proof: FinalReceipt,
 }
 
 /// Returns a final transaction that the caller may see at least in part, or `None` if it is not final.
-pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<Found>> {
+pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<FinalTransaction>> {
     if visit.rpc.lookup(id).await?.state != TransactionState::Final {
         return Ok(None);
     }
@@ -46,14 +46,14 @@ pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<Found>> {
         visit.require(Audience::Auditors)?;
     }
 
-    Ok(Some(Found {
+    Ok(Some(FinalTransaction {
         sight,
         unsigned,
         proof,
     }))
 }
 
-fn result(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
+fn result_facts(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
     match (receipt.code, first_use(receipt)) {
         (0, None) => vec![("result", badge("succeeded", "stable"))],
         (0, Some(first)) => {
@@ -73,7 +73,7 @@ fn result(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
 }
 
 /// The page of a transaction that is not final. Only the state is known, which reveals nothing of its content.
-async fn unfinished(visit: &Visit<'_>, id: Hex) -> Result<Document> {
+async fn unfinished_page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     let state = visit.site.chain.transaction_status(id).await?.state;
     let (grade, text) = match state {
         TransactionState::Unknown => {
@@ -103,13 +103,13 @@ async fn unfinished(visit: &Visit<'_>, id: Hex) -> Result<Document> {
 }
 
 pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
-    let Some(Found {
+    let Some(FinalTransaction {
         sight,
         unsigned,
         proof,
     }) = find(visit, id).await?
     else {
-        return unfinished(visit, id).await;
+        return unfinished_page(visit, id).await;
     };
 
     let names = &visit.names;
@@ -128,7 +128,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         ("id", cells::id(TransactionId(id.0))),
         ("stage", badge("final", "stable")),
     ];
-    facts.extend(result(&receipt));
+    facts.extend(result_facts(&receipt));
     facts.extend(mall::Event::order_in(&receipt).map(|(id, _)| ("order", cells::order(id))));
     facts.extend([
         ("block", cells::block(proof.header.sequence.0)),
@@ -159,7 +159,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         facts.extend(words::notes(names, &unsigned.body));
 
         if let Some((module, action)) = decode_act(&unsigned.body) {
-            let text = Some(action.to_string()).filter(|text| text.len() <= MAX_ACTION);
+            let text = Some(action.to_string()).filter(|text| text.len() <= MAX_ACTION_BYTES);
             let action = Cell::new(
                 text.as_deref()
                     .unwrap_or("Too long to show; the JSON form has it."),

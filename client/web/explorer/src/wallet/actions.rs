@@ -18,22 +18,22 @@ use wmall_runtime::clock::now_ms;
 use wmall_till::{Export, Till};
 
 use super::mall::checkout::Checkout;
-use super::mall::import::{Import, check_rows};
+use super::mall::import::{CatalogueImport, check_rows};
 use crate::cells::{self, count};
 use crate::error::{PageError, Result, invalid, not_found, unavailable};
 use crate::http::Reply;
 use crate::language::{IS_CHINESE, is_chinese};
-use crate::sign_in::secret;
+use crate::sign_in::random_token;
 use crate::site::Site;
 
 const MAX_ACTIONS: usize = 64;
 /// The time within which a review must be confirmed.
-const REVIEW_LIFE: Duration = Duration::from_secs(600);
+const REVIEW_LIFETIME: Duration = Duration::from_secs(600);
 /// How long a confirmation waits for the outcome, before it shows a page that follows the action.
-const WAIT: Duration = Duration::from_secs(10);
+const OUTCOME_WAIT: Duration = Duration::from_secs(10);
 
 /// The work that runs when the user confirms an action.
-pub(super) enum Plan {
+pub(super) enum ActionPlan {
     /// Sends a transaction of the wallet's account, unless its fee has risen.
     Own(Box<wmall_client::Plan>, Option<Box<Checkout>>),
     /// Signs a council decision, and sends it if it has enough signatures then.
@@ -41,18 +41,18 @@ pub(super) enum Plan {
     /// Records the rows of a till export.
     Import(Box<(Export, Program, MemberSecret)>),
     /// Updates a shop's catalogue.
-    Catalogue(Box<Import>),
+    Catalogue(Box<CatalogueImport>),
 }
 
 /// An action as it is shown to the user for confirmation.
 pub(super) struct Review {
     pub(super) summary: String,
     pub(super) facts: Vec<(&'static str, Cell)>,
-    pub(super) plan: Plan,
+    pub(super) plan: ActionPlan,
 }
 
 #[derive(Clone)]
-enum State {
+enum ActionState {
     InReview,
     /// The action is running. For a till import, holds the number of rows done so far.
     Running(u64),
@@ -70,8 +70,8 @@ enum State {
     Failed(PageError, Option<(Hex, u64)>),
 }
 
-impl State {
-    fn is_open(&self) -> bool {
+impl ActionState {
+    fn is_pending(&self) -> bool {
         matches!(self, Self::Running(_) | Self::Failed(_, Some(_)))
     }
 }
@@ -81,25 +81,25 @@ struct Action {
     summary: String,
     facts: Vec<(&'static str, Cell)>,
     created: Instant,
-    plan: Mutex<Option<Plan>>,
-    state: watch::Sender<State>,
+    plan: Mutex<Option<ActionPlan>>,
+    state: watch::Sender<ActionState>,
 }
 
 #[derive(Default)]
 pub(super) struct Actions(Mutex<VecDeque<Arc<Action>>>);
 
-fn failed(error: PlanError) -> State {
+fn failed(error: PlanError) -> ActionState {
     let in_doubt = if let PlanError::Send(failed) = &error {
         failed.in_doubt
     } else {
         None
     };
-    State::Failed(error.into(), in_doubt)
+    ActionState::Failed(error.into(), in_doubt)
 }
 
-fn executed(site: &Site, proof: &FinalReceipt) -> State {
-    site.sent(proof.header.sequence.0);
-    State::Final(proof.receipt.id.into())
+fn executed(site: &Site, proof: &FinalReceipt) -> ActionState {
+    site.record_sent_height(proof.header.sequence.0);
+    ActionState::Final(proof.receipt.id.into())
 }
 
 async fn send(
@@ -107,7 +107,7 @@ async fn send(
     key: &KeyFile,
     plan: wmall_client::Plan,
     checkout: Option<&Checkout>,
-) -> Result<State> {
+) -> Result<ActionState> {
     let planner = site.chain.planner(key);
     planner.recheck(&plan).await?;
     if let Some(checkout) = checkout {
@@ -117,11 +117,11 @@ async fn send(
     let (state, has_succeeded) = match planner.send(plan, Stage::Final).await {
         Ok(done) => match done.acknowledged {
             Acknowledged::Final(proof) => (executed(site, &proof), Some(proof.receipt.code == 0)),
-            Acknowledged::Ordered(_) => (State::Final(done.id), None),
+            Acknowledged::Ordered(_) => (ActionState::Final(done.id), None),
         },
         Err(error) => {
             let state = failed(error);
-            let has_failed = matches!(state, State::Failed(_, None));
+            let has_failed = matches!(state, ActionState::Failed(_, None));
             (state, has_failed.then_some(false))
         }
     };
@@ -133,7 +133,7 @@ async fn send(
 }
 
 /// Waits until a transaction is final, or can no longer execute.
-async fn follow(site: &Site, id: Hex, until_ms: u64) -> State {
+async fn wait_for_outcome(site: &Site, id: Hex, until_ms: u64) -> ActionState {
     loop {
         // An idle chain produces no block after the expiry time. In that case, the transaction
         // counts as expired a minute later, provided that every validator responds and none still
@@ -158,7 +158,7 @@ async fn follow(site: &Site, id: Hex, until_ms: u64) -> State {
                 )
             {
                 let hint = "Check your history, and then start the action again.";
-                return State::Failed(
+                return ActionState::Failed(
                     unavailable("timeout", "the transaction has expired without a result")
                         .hint(hint),
                     None,
@@ -172,7 +172,7 @@ async fn follow(site: &Site, id: Hex, until_ms: u64) -> State {
 
 /// Signs a council decision and sends it. Returns a file instead if the decision needs more
 /// signatures, or if it is a membership change or an upgrade.
-async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
+async fn sign_decision(site: &Site, key: &KeyFile, checked: CheckedDraft) -> ActionState {
     // A decision that has all its signatures is sent as it is.
     let decision = checked
         .clone()
@@ -181,7 +181,7 @@ async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
 
     let needed = usize::from(decision.unsigned.signatures);
     if decision.signatures.len() < needed {
-        return State::Signed(
+        return ActionState::Signed(
             encode(&decision),
             "Send the file to another council member, who opens it under \"Review decision\".",
         );
@@ -191,7 +191,7 @@ async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
         Act::of(&decision.unsigned.body),
         Some(Act::Membership { .. } | Act::Upgrade { .. })
     ) {
-        return State::Signed(
+        return ActionState::Signed(
             encode(&decision),
             "Send the file with wmall chain submit, which first checks that the chain would keep running.",
         );
@@ -200,10 +200,10 @@ async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
     match site.chain.send(&decision).await {
         Ok(proof) => executed(site, &proof),
         Err(error) => {
-            let is_open = error.is_in_doubt();
-            State::Failed(
+            let is_in_doubt = error.is_in_doubt();
+            ActionState::Failed(
                 error.into(),
-                is_open.then(|| {
+                is_in_doubt.then(|| {
                     (
                         decision.unsigned.id().into(),
                         decision.unsigned.valid_until_ms,
@@ -215,26 +215,28 @@ async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
 }
 
 impl Action {
-    async fn run(&self, plan: Plan, site: &Site, key: KeyFile) -> Result<State> {
-        if self.created.elapsed() > REVIEW_LIFE {
+    async fn run(&self, plan: ActionPlan, site: &Site, key: KeyFile) -> Result<ActionState> {
+        if self.created.elapsed() > REVIEW_LIFETIME {
             return Err(invalid("the review is more than ten minutes old")
                 .hint("Nothing was sent. Start the action again."));
         }
 
         match plan {
-            Plan::Own(plan, checkout) => {
+            ActionPlan::Own(plan, checkout) => {
                 Box::pin(send(site, &key, *plan, checkout.as_deref())).await
             }
-            Plan::Catalogue(import) => {
+            ActionPlan::Catalogue(import) => {
                 let updated = Box::pin(import.run(site, &key)).await?;
-                Ok(State::Imported {
+                Ok(ActionState::Imported {
                     recorded: updated.changed,
                     repeated: updated.unchanged,
                     warnings: Vec::new(),
                 })
             }
-            Plan::Decision(decision) => Ok(Box::pin(decide(site, &key, *decision)).await),
-            Plan::Import(parts) => {
+            ActionPlan::Decision(decision) => {
+                Ok(Box::pin(sign_decision(site, &key, *decision)).await)
+            }
+            ActionPlan::Import(parts) => {
                 let (mut export, program, secret) = *parts;
                 let till = Till {
                     chain: site.chain.clone(),
@@ -249,7 +251,7 @@ impl Action {
                 let sent = Box::pin(export.record(&till, |done| {
                     drop(
                         self.state
-                            .send_replace(State::Running(done.recorded + done.repeated)),
+                            .send_replace(ActionState::Running(done.recorded + done.repeated)),
                     )
                 }))
                 .await;
@@ -268,7 +270,7 @@ impl Action {
                     ..error.hint("All other rows are recorded.")
                 })?;
 
-                Ok(State::Imported {
+                Ok(ActionState::Imported {
                     recorded: sent.recorded,
                     repeated: sent.repeated,
                     warnings,
@@ -283,30 +285,30 @@ impl Action {
         let status = |text, grade| Block::Facts(vec![("status", cells::badge(text, grade))]);
 
         match self.state.borrow().clone() {
-            State::InReview => vec![
+            ActionState::InReview => vec![
                 Block::Form(Form::post(path, [], "Sign and send")),
                 Block::Links(vec![("cancel", "/".into())]),
             ],
-            State::Running(0) => vec![
+            ActionState::Running(0) => vec![
                 status("waiting for the chain", "warning"),
                 Block::text("This page follows the action. Keep the wallet running."),
             ],
-            State::Running(rows) => {
+            ActionState::Running(rows) => {
                 vec![
                     status("importing", "warning"),
                     Block::Facts(vec![("rows_done", count(rows))]),
                 ]
             }
-            State::Final(id) => vec![
+            ActionState::Final(id) => vec![
                 status("final", "stable"),
                 Block::Links(vec![("show_result", format!("/transactions/{id}")), home]),
             ],
-            State::Signed(_, next) => vec![
+            ActionState::Signed(_, next) => vec![
                 status("signed", "stable"),
                 Block::text(next),
                 Block::Links(vec![("decision_file", format!("{path}/decision")), home]),
             ],
-            State::Imported {
+            ActionState::Imported {
                 recorded,
                 repeated,
                 warnings,
@@ -321,13 +323,13 @@ impl Action {
                     .chain([Block::Links(vec![home])])
                     .collect()
             }
-            State::Failed(error, None) => [
+            ActionState::Failed(error, None) => [
                 &[status("failed", "danger")][..],
                 &error.blocks(),
                 &[Block::Links(vec![home])],
             ]
             .concat(),
-            State::Failed(error, Some((id, _))) => {
+            ActionState::Failed(error, Some((id, _))) => {
                 let error = error.hint(
                     "The transaction may still execute. Do not repeat the action: this page follows it.",
                 );
@@ -360,12 +362,12 @@ impl Actions {
         if all.len() >= MAX_ACTIONS {
             let idle = all
                 .iter()
-                .position(|action| !action.state.borrow().is_open());
+                .position(|action| !action.state.borrow().is_pending());
             all.remove(idle.ok_or_else(|| unavailable("busy", "too many actions are running"))?);
         }
 
-        let id = format!("{:.32}", secret());
-        let state = watch::Sender::new(State::InReview);
+        let id = format!("{:.32}", random_token());
+        let state = watch::Sender::new(ActionState::InReview);
         let reply = Reply::Redirect(format!("/actions/{id}"));
         all.push_back(Arc::new(Action {
             id,
@@ -389,7 +391,7 @@ impl Actions {
         };
         let rows = Vec::from_iter(
             all.iter()
-                .filter(|action| action.state.borrow().is_open())
+                .filter(|action| action.state.borrow().is_pending())
                 .map(row),
         );
         (!rows.is_empty())
@@ -414,7 +416,7 @@ impl Actions {
         let action = self.find(id)?;
         let (is_review, is_running) = {
             let state = action.state.borrow();
-            (matches!(*state, State::InReview), state.is_open())
+            (matches!(*state, ActionState::InReview), state.is_pending())
         };
 
         let head = [
@@ -428,7 +430,7 @@ impl Actions {
 
     pub(super) fn decision(&self, id: &str) -> Result<Reply> {
         let state = self.find(id)?.state.borrow().clone();
-        let State::Signed(file, _) = state else {
+        let ActionState::Signed(file, _) = state else {
             return Err(not_found("this action has no decision file"));
         };
         Ok(Reply::File(format!("decision-{id:.8}.bin"), file))
@@ -449,29 +451,31 @@ impl Actions {
             let action = action.clone();
             let site = site.clone();
             let key = key.clone();
-            action.state.send_replace(State::Running(0));
+            action.state.send_replace(ActionState::Running(0));
             wmall_tasks::spawn(IS_CHINESE.scope(is_chinese(), async move {
                 let outcome = Box::pin(action.run(plan, &site, key)).await;
-                let outcome = outcome.unwrap_or_else(|error| State::Failed(error, None));
+                let outcome = outcome.unwrap_or_else(|error| ActionState::Failed(error, None));
                 action.state.send_replace(outcome.clone());
-                if let State::Failed(_, Some((id, until_ms))) = outcome {
+                if let ActionState::Failed(_, Some((id, until_ms))) = outcome {
                     action
                         .state
-                        .send_replace(Box::pin(follow(&site, id, until_ms)).await);
+                        .send_replace(Box::pin(wait_for_outcome(&site, id, until_ms)).await);
                 }
             }));
         }
 
         drop(
             tokio::time::timeout(
-                WAIT,
-                state.wait_for(|state| !matches!(state, State::InReview | State::Running(_))),
+                OUTCOME_WAIT,
+                state.wait_for(|state| {
+                    !matches!(state, ActionState::InReview | ActionState::Running(_))
+                }),
             )
             .await,
         );
 
         Ok(Reply::Redirect(match *action.state.borrow() {
-            State::Final(id) => format!("/transactions/{id}"),
+            ActionState::Final(id) => format!("/transactions/{id}"),
             _ => format!("/actions/{id}"),
         }))
     }

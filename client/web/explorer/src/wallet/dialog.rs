@@ -19,7 +19,7 @@ use super::mall::checkout::Checkout;
 use crate::error::{PageError, Result, invalid};
 use crate::http::{Params, Reply};
 use crate::language::{is_chinese, tr};
-use crate::sign_in::secret;
+use crate::sign_in::random_token;
 use crate::site::Visit;
 
 /// What a submitted form asks for.
@@ -39,18 +39,18 @@ pub(super) enum Intent {
 }
 
 /// The reason why a form's handler returned without an intent.
-pub(super) enum Stop {
+pub(super) enum FormExit {
     NotSubmitted,
     Failed(PageError),
 }
 
-impl<E: Into<PageError>> From<E> for Stop {
+impl<E: Into<PageError>> From<E> for FormExit {
     fn from(error: E) -> Self {
         Self::Failed(error.into())
     }
 }
 
-pub(super) type Step<T = Intent> = std::result::Result<T, Stop>;
+pub(super) type FormResult<T = Intent> = std::result::Result<T, FormExit>;
 
 /// One request to `/do/NAME`.
 pub(super) struct Dialog<'a> {
@@ -105,18 +105,18 @@ impl<'a> Dialog<'a> {
         title: &'static str,
         about: &'static str,
         fields: [Field; N],
-    ) -> Step<[Input<'a>; N]> {
+    ) -> FormResult<[Input<'a>; N]> {
         self.heading = Some([title, about]);
         let inputs = fields.map(|field| self.field(field));
-        self.file.map(|_| inputs).ok_or(Stop::NotSubmitted)
+        self.file.map(|_| inputs).ok_or(FormExit::NotSubmitted)
     }
 
     /// Renders the form with its submitted values, so that the user's input survives an error.
-    pub(super) fn page(self, stop: Stop) -> Result<Reply> {
+    pub(super) fn page(self, stop: FormExit) -> Result<Reply> {
         let error = match stop {
-            Stop::Failed(error) if self.heading.is_none() => return Err(error),
-            Stop::Failed(error) => error.blocks().to_vec(),
-            Stop::NotSubmitted => Vec::new(),
+            FormExit::Failed(error) if self.heading.is_none() => return Err(error),
+            FormExit::Failed(error) => error.blocks().to_vec(),
+            FormExit::NotSubmitted => Vec::new(),
         };
 
         let [title, about] = self.heading.unwrap_or_default();
@@ -163,7 +163,7 @@ impl<'a> Input<'a> {
 
     pub(super) fn or_new_reference(self) -> String {
         self.filled().map_or_else(
-            || format!("wallet-{:.16}", secret()),
+            || format!("wallet-{:.16}", random_token()),
             |own| own.text().into(),
         )
     }

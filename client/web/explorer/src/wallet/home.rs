@@ -13,9 +13,9 @@ use crate::language::tr;
 use crate::pages::account::{balances, recent};
 use crate::site::Visit;
 
-const RECENT: u32 = 8;
+const RECENT_TRANSACTIONS: u32 = 8;
 
-fn forms(names: &[&'static str]) -> Vec<(&'static str, String)> {
+fn form_links(names: &[&'static str]) -> Vec<(&'static str, String)> {
     names
         .iter()
         .map(|name| (*name, format!("/do/{name}")))
@@ -30,7 +30,7 @@ pub(super) async fn page(
 ) -> Result<Document> {
     let account = key.account();
     let balances = balances(visit, account, &Params::default()).await?;
-    let actions = forms(&[
+    let actions = form_links(&[
         "send",
         "convert",
         "redeem",
@@ -39,7 +39,7 @@ pub(super) async fn page(
         "pay_request",
         "link_membership",
     ]);
-    let history = recent(visit, account, RECENT)
+    let history = recent(visit, account, RECENT_TRANSACTIONS)
         .await?
         .into_iter()
         .chain([Block::Links(vec![(
@@ -47,7 +47,7 @@ pub(super) async fn page(
             account_path(&account),
         )])]);
 
-    let mut more = forms(&["sign_in_to_explorer", "name_guardians", "recover_account"]);
+    let mut more = form_links(&["sign_in_to_explorer", "name_guardians", "recover_account"]);
     // A replacement key's file also holds the account and the earlier keys, which a seed phrase
     // cannot restore.
     let has_phrase = has_phrase && account == wmall_ledger::AccountId::of(&key.public());
@@ -65,7 +65,7 @@ pub(super) async fn page(
         .unwrap_or_default();
     let warning = [
         Block::text("Someone has asked to replace your key. Object unless that was you."),
-        Block::Links(forms(&["keep_my_key"])),
+        Block::Links(form_links(&["keep_my_key"])),
     ];
     let warning = warning
         .into_iter()

@@ -13,7 +13,7 @@ use crate::error::{Result, denied, invalid, unavailable};
 use crate::http::{Params, Reply, Request};
 use crate::language::tr;
 
-const MIN_PASSPHRASE: usize = 8;
+const MIN_PASSPHRASE_CHARS: usize = 8;
 
 /// Where a wallet's key is.
 pub enum KeySource {
@@ -64,10 +64,10 @@ fn key_of(phrase: &str) -> Result<KeyFile> {
 /// Writes a new keystore. An existing file is never replaced.
 fn create(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
     let passphrase = form.0.get("passphrase").map_or("", String::as_str);
-    if passphrase.chars().count() < MIN_PASSPHRASE {
+    if passphrase.chars().count() < MIN_PASSPHRASE_CHARS {
         return Err(invalid(tr!(
             "the passphrase needs at least {} characters",
-            MIN_PASSPHRASE
+            MIN_PASSPHRASE_CHARS
         )));
     }
     if form.0.get("again").map(String::as_str) != Some(passphrase) {
@@ -75,7 +75,7 @@ fn create(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
     }
 
     // A crash or a full disk leaves only the temporary file, never a damaged keystore.
-    let part = file.with_extension(format!("part-{:.8}", crate::sign_in::secret()));
+    let part = file.with_extension(format!("part-{:.8}", crate::sign_in::random_token()));
     let sync =
         || std::fs::File::open(std::path::absolute(file)?.parent().unwrap_or(file))?.sync_all();
     let sealed = key.seal(&part, passphrase).map_err(|why| why.to_string());
@@ -122,7 +122,7 @@ fn open(file: &Path, action: &str, form: &Params) -> Result<KeyFile> {
     }
 }
 
-fn first_page(notice: Vec<Block>) -> Document {
+fn welcome_page(notice: Vec<Block>) -> Document {
     let passphrases = || {
         let hint = "At least 8 characters. It encrypts your key on this machine.";
         [
@@ -240,7 +240,7 @@ impl Keystore {
         };
 
         let (title, path, button) = match action.as_str() {
-            _ if !exists => return Ok(first_page(notice).into()),
+            _ if !exists => return Ok(welcome_page(notice).into()),
             "phrase" => ("Show your seed phrase", "/keystore/phrase", "Show"),
             _ => ("Unlock your wallet", "/keystore/unlock", "Unlock"),
         };
@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_phrase_restores_its_key_however_it_was_written_down() {
+    fn seed_phrase_ignores_case_and_separators() {
         // A test vector of BIP 39.
         let key = KeyFile::of_seed([0x7f; 32]);
         let phrase = phrase_of(&key);

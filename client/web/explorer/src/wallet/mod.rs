@@ -39,14 +39,14 @@ pub use self::keystore::KeySource;
 use self::keystore::Keystore;
 use self::mall::cart::Carts;
 use crate::error::{Result, denied};
-use crate::http::{self, CONNECTIONS, Handler, Params, Reply, Request};
+use crate::http::{self, CONNECTION_LIMITS, Handler, Params, Reply, Request};
 use crate::pages;
 use crate::pages::path::parsed;
-use crate::sign_in::{is_same, secret};
+use crate::sign_in::{random_token, secrets_match};
 use crate::site::{Site, Visit};
 
 const COOKIE: &str = "wmall-wallet";
-const REOPEN: &str = "Run wmall wallet open again, and follow the link that it prints.";
+const REOPEN_HINT: &str = "Run wmall wallet open again, and follow the link that it prints.";
 
 /// The settings of a [`Wallet`].
 pub struct WalletOptions {
@@ -97,7 +97,7 @@ impl Wallet {
         let listener = Bounded::bind(
             (Ipv4Addr::LOCALHOST, options.port).into(),
             None,
-            CONNECTIONS,
+            CONNECTION_LIMITS,
         )
         .await?;
 
@@ -110,12 +110,12 @@ impl Wallet {
             site: Arc::new(Site::new(chain, store)),
             host: format!(
                 "wallet-{:.20}.localhost:{}",
-                secret(),
+                random_token(),
                 listener.local_addr()?.address.port()
             ),
-            link_key: secret(),
+            link_key: random_token(),
             is_link_used: AtomicBool::new(false),
-            session: secret(),
+            session: random_token(),
             keystore: Keystore::new(options.key),
             member_secret: options.member_secret,
             actions: Actions::default(),
@@ -156,17 +156,20 @@ impl Server {
     /// Checks a request's host, session and origin. Returns a reply if the request is for the
     /// one-time link, `/open`.
     fn guard(&self, request: &Request) -> Result<Option<Reply>> {
-        if !is_same(request.header(header::HOST), &self.host) {
-            return Err(denied("this is not the wallet's address", REOPEN));
+        if !secrets_match(request.header(header::HOST), &self.host) {
+            return Err(denied("this is not the wallet's address", REOPEN_HINT));
         }
 
-        let has_session = is_same(request.cookie(COOKIE), &self.session);
+        let has_session = secrets_match(request.cookie(COOKIE), &self.session);
         let home = Reply::Redirect("/".into());
         if request.path == "/open" && !has_session {
-            if !is_same(request.query.text("key"), &self.link_key)
+            if !secrets_match(request.query.text("key"), &self.link_key)
                 || self.is_link_used.swap(true, Ordering::Relaxed)
             {
-                return Err(denied("this link is invalid, or has been used", REOPEN));
+                return Err(denied(
+                    "this link is invalid, or has been used",
+                    REOPEN_HINT,
+                ));
             }
             return Ok(Some(Reply::WithCookie(
                 format!("{COOKIE}={}; Path=/; HttpOnly; SameSite=Lax", self.session),
@@ -175,7 +178,10 @@ impl Server {
         }
 
         if !has_session {
-            return Err(denied("this browser has not opened the wallet", REOPEN));
+            return Err(denied(
+                "this browser has not opened the wallet",
+                REOPEN_HINT,
+            ));
         }
         if request.is_post
             && request.header(header::ORIGIN).strip_prefix("http://") != Some(&self.host)

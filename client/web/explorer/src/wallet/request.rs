@@ -12,18 +12,18 @@ use crate::cells;
 use crate::error::{Result, invalid};
 use crate::http::{Params, Reply};
 use crate::language::tr;
-use crate::sign_in::secret;
+use crate::sign_in::random_token;
 use crate::site::Visit;
 
 const FIELDS: [&str; 4] = ["asset", "amount", "memo", "reference"];
 
 /// The start of the chain id, which keeps a request from being paid on another chain.
-fn chain(visit: &Visit<'_>) -> String {
+fn chain_id_prefix(visit: &Visit<'_>) -> String {
     format!("{:.16}", visit.status.chain.to_string())
 }
 
 /// Validates a request's fields, and returns them in canonical form.
-fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
+fn validated_fields(visit: &Visit<'_>, given: &Params) -> Result<Params> {
     let asset = visit
         .names
         .find(given.text("asset"))
@@ -41,7 +41,7 @@ fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
     }
 
     let values = [
-        &visit.names.key(asset.id),
+        &visit.names.symbol_or_id(asset.id),
         &show_amount(units, asset.decimals),
         given.text("memo"),
         given.text("reference"),
@@ -63,10 +63,10 @@ fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
 pub(super) fn create(visit: &Visit<'_>, payee: AccountId, form: &Params) -> Result<Reply> {
     let address = payee.address();
     let reference = match form.text("reference") {
-        "" => format!("request-{:.12}", secret()),
+        "" => format!("request-{:.12}", random_token()),
         own => format!("{own}@{}", &address[address.len() - 6..]),
     };
-    Ok(Reply::Redirect(checked(visit, form)?.url(
+    Ok(Reply::Redirect(validated_fields(visit, form)?.url(
         "/request",
         &[
             ("reference", &reference),
@@ -83,7 +83,7 @@ async fn status(
     fields: &Params,
     from_height: u64,
 ) -> Result<Cell> {
-    const PAGES: usize = 10;
+    const MAX_PAGES: usize = 10;
     let unknown = cells::badge("unknown", "warning");
     let Some(wanted) = visit
         .names
@@ -113,7 +113,7 @@ async fn status(
         asset: Some(wanted.id.0),
         direction: Some(Direction::In),
     };
-    for _ in 0..PAGES {
+    for _ in 0..MAX_PAGES {
         let page = visit
             .rpc
             .activity(Feed::Account(payee.into()), filter, 100)
@@ -141,7 +141,7 @@ async fn status(
 }
 
 pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    let fields = checked(visit, query)?;
+    let fields = validated_fields(visit, query)?;
     let to = query.get::<AccountId>("to")?;
     if !visit.viewer.accounts.contains(&to) {
         return Err(invalid("this request is not for your account"));
@@ -150,7 +150,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let uri = fields
         .url(&format!("wmall:{}", to.address()), &[])
         .replace('+', "%20");
-    let uri = format!("{uri}&chain={}", chain(visit));
+    let uri = format!("{uri}&chain={}", chain_id_prefix(visit));
     let code = QrCode::encode_text(&uri, QrCodeEcc::Medium)
         .map_err(|_| invalid("the request is too long for a QR code"))?;
     let rows = (0..code.size())
@@ -210,12 +210,12 @@ pub(super) fn read(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         invalid("this is not a complete and unchanged payment request")
             .hint("Copy all of it, starting at wmall:")
     })?;
-    if of_chain != chain(visit) {
+    if of_chain != chain_id_prefix(visit) {
         return Err(invalid("this request is for another chain"));
     }
 
     Ok(Reply::Redirect(
-        checked(visit, &given)?.url("/do/send", &[("to", &to.address())]),
+        validated_fields(visit, &given)?.url("/do/send", &[("to", &to.address())]),
     ))
 }
 
@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pasted_request_keeps_its_reference_or_is_rejected() {
+    fn pasted_request_keeps_reference_or_is_rejected() {
         let uri = format!(
             "wmall:{}?amount=1&reference=r1&chain=0123456789abcdef",
             AccountId([1; 32]).address()

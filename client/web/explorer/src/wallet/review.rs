@@ -7,7 +7,7 @@ use wmall_client::{PlanError, SigningAs};
 use wmall_ledger::{AssetId, Body, MAX_LANES, Transaction, Unsigned, show_key};
 use wmall_pages::Cell;
 
-use super::actions::{Actions, Plan, Review};
+use super::actions::{ActionPlan, Actions, Review};
 use super::dialog::{Dialog, Intent};
 use super::mall::checkout::Checkout;
 use crate::error::{PageError, Result, invalid};
@@ -48,7 +48,7 @@ impl Dialog<'_> {
 
     /// Converts a planner's error, and renders a rejection with names and symbols in the request's
     /// language.
-    fn with_names(&self, mut error: PlanError) -> PageError {
+    fn render_plan_error(&self, mut error: PlanError) -> PageError {
         if let PlanError::Rejected(rejection) = &mut error {
             let english = rejection.render(&mut words::style(&self.visit.names));
             rejection.details = rejection.details.as_ref().map(language::message);
@@ -62,7 +62,7 @@ impl Dialog<'_> {
         error.into()
     }
 
-    async fn review(&self, unsigned: &Unsigned, fee: u64, plan: Plan) -> Result<Review> {
+    async fn review(&self, unsigned: &Unsigned, fee: u64, plan: ActionPlan) -> Result<Review> {
         let names = &self.visit.names;
         let mut facts = self.facts.clone();
         if self
@@ -110,11 +110,11 @@ impl Dialog<'_> {
             .planner(self.key)
             .plan(body)
             .await
-            .map_err(|error| self.with_names(error))?;
+            .map_err(|error| self.render_plan_error(error))?;
         self.review(
             &plan.unsigned().clone(),
             plan.fee(),
-            Plan::Own(plan.into(), checkout.map(Box::new)),
+            ActionPlan::Own(plan.into(), checkout.map(Box::new)),
         )
         .await
     }
@@ -146,9 +146,9 @@ impl Dialog<'_> {
             .chain
             .check_decision(unsigned)
             .await
-            .map_err(|error| self.with_names(error))?;
+            .map_err(|error| self.render_plan_error(error))?;
         let mut review = self
-            .review(unsigned, fee, Plan::Decision(checked.into()))
+            .review(unsigned, fee, ActionPlan::Decision(checked.into()))
             .await?;
 
         let signed = tr!(

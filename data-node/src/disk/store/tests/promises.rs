@@ -5,7 +5,7 @@ use super::*;
 /// One piece gets a thousand receipts for uploads that never commit, with restarts and index rebuilds in
 /// between. The piece survives, with the retention timestamp of the latest upload.
 #[tokio::test]
-async fn a_piece_may_be_promised_any_number_of_times() {
+async fn piece_can_get_any_number_of_receipts() {
     let mut disk = SimDisk::new();
     let content = bytes(1);
     for round in 0..10 {
@@ -29,14 +29,14 @@ async fn a_piece_may_be_promised_any_number_of_times() {
             let _ = compactor.compact(*sealed, 0.0, &stop);
         }
 
-        let held = store.reader.held(&key(&content)).unwrap().unwrap();
+        let held = store.reader.entry(&key(&content)).unwrap().unwrap();
         assert_eq!(held.held_until_ms, 1099 + round * 100);
         drop(store);
         disk = disk.killed();
     }
 
     let store = simulated(&disk, Arc::default()).unwrap();
-    store.follow(
+    store.apply_feed(
         vec![FeedItem::Deleted(key(&content)), fenced(1999)],
         Some((5, 0)),
     );
@@ -58,7 +58,7 @@ async fn a_piece_may_be_promised_any_number_of_times() {
 
 /// A disk reports a missing piece if a commit relies on its receipt.
 #[tokio::test]
-async fn a_commit_of_a_piece_that_is_absent_is_reported() {
+async fn commit_of_absent_piece_is_reported() {
     let store = simulated(&SimDisk::new(), Arc::default()).unwrap();
     let there = bytes(1);
     let gone = bytes(2);
@@ -69,7 +69,7 @@ async fn a_commit_of_a_piece_that_is_absent_is_reported() {
         chunk: key(content),
         counted: vec![DiskId(disk)],
     };
-    store.follow(
+    store.apply_feed(
         vec![counted(&there, 1), counted(&gone, 1), counted(&ticketed, 2)],
         Some((5, 0)),
     );
@@ -80,16 +80,16 @@ async fn a_commit_of_a_piece_that_is_absent_is_reported() {
 /// When a slot moves away, its pieces are deleted unless an upload may still commit them. Other placement
 /// groups are unaffected.
 #[tokio::test]
-async fn a_released_group_goes_and_what_uploads_are_promised_stays() {
-    let folder = tempfile::tempdir().unwrap();
-    Superblock::format(folder.path()).unwrap();
-    let disk = open(folder.path());
+async fn released_group_keeps_only_retained_pieces() {
+    let directory = tempfile::tempdir().unwrap();
+    Superblock::format(directory.path()).unwrap();
+    let disk = open(directory.path());
     let all: Vec<Vec<u8>> = (0..40u8).map(|i| vec![i; 300]).collect();
     for content in &all {
         put(&disk, content).await;
     }
 
-    disk.follow(
+    disk.apply_feed(
         all.iter()
             .map(|c| committed(c))
             .chain([fenced(3)])
@@ -106,24 +106,24 @@ async fn a_released_group_goes_and_what_uploads_are_promised_stays() {
         pg_bits: 1,
         disk,
     };
-    disk.follow(vec![released(DiskId(77))], Some((6, 0)));
+    disk.apply_feed(vec![released(DiskId(77))], Some((6, 0)));
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 40, "that was another disk");
 
     // The commit and the release arrive in one page of the feed, as they would for a disk that was offline.
     let young = vec![200u8; 300];
     try_put(&disk, &young, 2).await.unwrap();
-    disk.follow(vec![committed(&young), released(DiskId(4))], Some((7, 0)));
+    disk.apply_feed(vec![committed(&young), released(DiskId(4))], Some((7, 0)));
     wait_idle(&disk);
 
     for content in all.iter().chain([&young]) {
         let there = disk.locate(&key(content)).unwrap();
-        let goes = key(content).chunk.0[0] < 128 && content != claimed;
-        assert_eq!(there.is_none(), goes, "{:?}", key(content));
+        let is_deleted = key(content).chunk.0[0] < 128 && content != claimed;
+        assert_eq!(there.is_none(), is_deleted, "{:?}", key(content));
     }
-    let held = disk.reader.held(&key(claimed)).unwrap().unwrap();
+    let held = disk.reader.entry(&key(claimed)).unwrap().unwrap();
     assert_eq!(
-        (held.located.state, held.held_until_ms),
+        (held.location.state, held.held_until_ms),
         (PieceState::Staged, 30)
     );
 }

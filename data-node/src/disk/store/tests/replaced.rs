@@ -10,8 +10,8 @@ fn corrupt(disk: &SimDisk, store: &DiskStore, content: &[u8]) -> Position {
         located.payload_offset() as usize + 10,
     );
     assert_eq!(
-        store.look(&key(content)).unwrap(),
-        Look::Bad(located.position)
+        store.verify(&key(content)).unwrap(),
+        Verification::Bad(located.position)
     );
     located.position
 }
@@ -23,29 +23,35 @@ async fn rewritten_piece_survives_corruption_found_in_its_old_record() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
     // Give the disk a feed position, so that it knows the piece is not committed.
-    store.follow(Vec::new(), Some((1, 0)));
+    store.apply_feed(Vec::new(), Some((1, 0)));
     let content = bytes(1);
     try_put(&store, &content, 1).await.unwrap();
 
     let at = corrupt(&disk, &store, &content);
     try_put(&store, &content, 2).await.unwrap();
-    store.found_bad(key(&content), at);
+    store.handle_bad_piece(key(&content), at);
     wait_idle(&store);
     let now = store.locate(&key(&content)).unwrap().unwrap();
     assert!(now.position != at && now.state == PieceState::Staged);
-    assert_eq!(store.look(&key(&content)).unwrap(), Look::Good(now));
+    assert_eq!(
+        store.verify(&key(&content)).unwrap(),
+        Verification::Good(now)
+    );
     assert!(store.take_corrupt(9).is_empty(), "there is nothing to tell");
 
     // A put between the detection and the index writer's discard survives too.
     let at = corrupt(&disk, &store, &content);
     try_put(&store, &content, 3).await.unwrap();
-    store.work.send(IndexOp::Rotten(key(&content), at)).unwrap();
+    store
+        .index_ops
+        .send(IndexOp::Rotten(key(&content), at))
+        .unwrap();
     wait_idle(&store);
     assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Good);
 
     // A piece that is still at the bad position is discarded.
     let at = corrupt(&disk, &store, &content);
-    store.found_bad(key(&content), at);
+    store.handle_bad_piece(key(&content), at);
     wait_idle(&store);
     assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Absent);
     assert_eq!(store.take_corrupt(9), [key(&content)]);
@@ -53,22 +59,22 @@ async fn rewritten_piece_survives_corruption_found_in_its_old_record() {
 
 /// A corrupt committed piece that has already been replaced is not reported for repair.
 #[tokio::test]
-async fn a_committed_piece_that_was_healed_is_not_reported_for_what_it_was() {
+async fn repaired_piece_is_not_reported_as_corrupt() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
     let content = bytes(1);
     try_put(&store, &content, 1).await.unwrap();
-    store.follow(vec![committed(&content)], Some((5, 0)));
+    store.apply_feed(vec![committed(&content)], Some((5, 0)));
     wait_idle(&store);
 
     let at = corrupt(&disk, &store, &content);
     try_put(&store, &content, 2).await.unwrap();
-    store.found_bad(key(&content), at);
+    store.handle_bad_piece(key(&content), at);
     wait_idle(&store);
     assert!(store.take_corrupt(9).is_empty());
 
     let at = corrupt(&disk, &store, &content);
-    store.found_bad(key(&content), at);
+    store.handle_bad_piece(key(&content), at);
     assert_eq!(store.take_corrupt(9), [key(&content)]);
     assert!(
         store.locate(&key(&content)).unwrap().is_some(),

@@ -7,11 +7,11 @@ use super::*;
 use wmall_journal::sim::SECTOR;
 
 /// Segment size, large enough for many 4 KiB blocks.
-const LONG: u64 = 64 << 10;
-const PIECE: u64 = 4096;
+const LARGE_SEGMENT: u64 = 64 << 10;
+const BLOCK_BYTES: u64 = 4096;
 
-fn large(disk: &SimDisk, view: Arc<MemoryStore>) -> Arc<DiskStore> {
-    let (index, replay_from) = Index::load(view).unwrap();
+fn open_with_large_segments(disk: &SimDisk, index_store: Arc<MemoryStore>) -> Arc<DiskStore> {
+    let (index, replay_from) = Index::load(index_store).unwrap();
     let superblock = Superblock {
         incarnation: wmall_proto::Incarnation([7; 16]),
         key: [7u8; 32].into(),
@@ -24,7 +24,7 @@ fn large(disk: &SimDisk, view: Arc<MemoryStore>) -> Arc<DiskStore> {
         disk,
         index,
         replay_from,
-        segment_bytes: LONG,
+        segment_bytes: LARGE_SEGMENT,
         nonce,
     };
 
@@ -47,13 +47,13 @@ fn compact(store: &Arc<DiskStore>, segment: u64) -> bool {
 
 /// Commits pieces across several segments, deletes a few and compacts one segment. Returns the remaining
 /// pieces.
-async fn written(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
-    let store = large(disk, view);
+async fn populate(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
+    let store = open_with_large_segments(disk, view);
     for n in 0..60u8 {
         try_put(&store, &piece(n), 1).await.unwrap();
     }
 
-    store.follow(
+    store.apply_feed(
         (0..60u8)
             .map(|n| committed(&piece(n)))
             .chain([fenced(2)])
@@ -63,7 +63,7 @@ async fn written(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
     store.stamp(header(&piece(7), 9)).await.unwrap().unwrap();
 
     let deleted = |n: &u8| n.is_multiple_of(5);
-    store.follow(
+    store.apply_feed(
         (0..60u8)
             .filter(deleted)
             .map(|n| FeedItem::Deleted(key(&piece(n))))
@@ -92,49 +92,49 @@ fn assert_intact_or_reported(
     store: &Arc<DiskStore>,
     kept: &[u8],
     hit: &BTreeSet<u8>,
-    told: &mut BTreeSet<PoolChunk>,
+    reported: &mut BTreeSet<PoolChunk>,
     context: &str,
 ) {
     for &n in kept {
         let key = key(&piece(n));
-        let found = store.look(&key).unwrap();
-        let good = matches!(found, Look::Good(_));
+        let found = store.verify(&key).unwrap();
+        let good = matches!(found, Verification::Good(_));
         assert!(
             good || hit.contains(&n),
             "{context}: {n} is {found:?} and was not hit"
         );
-        if let Look::Bad(at) = found {
-            store.found_bad(key, at);
+        if let Verification::Bad(at) = found {
+            store.handle_bad_piece(key, at);
         }
     }
 
     wait_idle(store);
-    told.extend(store.take_corrupt(1000));
+    reported.extend(store.take_corrupt(1000));
     for &n in kept {
         let key = key(&piece(n));
         let good = store.check(&key).unwrap() == PieceCheck::Good;
         assert!(
-            good || store.lost() || told.contains(&key),
+            good || store.has_unreported_loss() || reported.contains(&key),
             "{context}: {n} is gone without a word"
         );
     }
 }
 
 #[tokio::test]
-async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
+async fn unreadable_sector_loses_only_affected_pieces() {
     let whole = SimDisk::new();
     let view = Arc::new(MemoryStore::default());
-    let kept = written(&whole, view.clone()).await;
-    let store = large(&whole.killed(), Arc::default());
+    let kept = populate(&whole, view.clone()).await;
+    let store = open_with_large_segments(&whole.killed(), Arc::default());
     let spans = spans(&store, &kept);
     let segments = store.journal.segments();
     drop(store);
 
     for &segment in &segments {
-        for sector in (0..LONG as usize / SECTOR).step_by(3) {
-            let from = (sector * SECTOR) as u64 / PIECE * PIECE;
+        for sector in (0..LARGE_SEGMENT as usize / SECTOR).step_by(3) {
+            let from = (sector * SECTOR) as u64 / BLOCK_BYTES * BLOCK_BYTES;
             let touches =
-                |s: &&(u8, u64, u64, u64)| s.1 == segment && s.2 < from + PIECE && s.3 > from;
+                |s: &&(u8, u64, u64, u64)| s.1 == segment && s.2 < from + BLOCK_BYTES && s.3 > from;
             let hit: BTreeSet<u8> = spans.iter().filter(touches).map(|s| s.0).collect();
 
             // Test with both a rebuilt index and the existing one.
@@ -142,11 +142,11 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
                 let context = format!("segment {segment}, sector {sector}");
                 let disk = whole.killed();
                 disk.lose_sector(&format!("{segment:010}.seg"), sector);
-                let store = large(&disk, view);
+                let store = open_with_large_segments(&disk, view);
                 wait_idle(&store);
 
-                let mut told = BTreeSet::new();
-                assert_intact_or_reported(&store, &kept, &hit, &mut told, &context);
+                let mut reported = BTreeSet::new();
+                assert_intact_or_reported(&store, &kept, &hit, &mut reported, &context);
 
                 // The disk still accepts puts, and compaction can delete the damaged segment.
                 try_put(&store, &vec![200; 3000], 20)
@@ -165,7 +165,7 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
                     assert!(!store.journal.segments().contains(&segment), "{context}");
                 }
 
-                assert_intact_or_reported(&store, &kept, &hit, &mut told, &context);
+                assert_intact_or_reported(&store, &kept, &hit, &mut reported, &context);
                 assert!(!store.usage().failed, "{context}");
             }
         }
@@ -174,17 +174,17 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
 
 /// Compaction uses the index to find pieces whose headers are unreadable.
 #[tokio::test]
-async fn a_piece_whose_header_is_unreadable_survives_compaction() {
+async fn piece_with_unreadable_header_survives_compaction() {
     let disk = SimDisk::new();
     let view = Arc::new(MemoryStore::default());
-    let store = large(&disk, view);
+    let store = open_with_large_segments(&disk, view);
     let long: Vec<Vec<u8>> = (1..=9).map(|n| vec![n; 15_000]).collect();
     for content in &long {
         try_put(&store, content, 30).await.unwrap();
     }
 
     // Give the disk a feed position, so that it knows these pieces are not committed.
-    store.follow(Vec::new(), Some((1, 0)));
+    store.apply_feed(Vec::new(), Some((1, 0)));
     wait_idle(&store);
 
     let header = store
@@ -194,7 +194,10 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
         .position
         .offset;
     // Lose a sector in the 4 KiB block that holds the second header and the end of the first piece.
-    disk.lose_sector("0000000000.seg", (header / PIECE * PIECE) as usize / SECTOR);
+    disk.lose_sector(
+        "0000000000.seg",
+        (header / BLOCK_BYTES * BLOCK_BYTES) as usize / SECTOR,
+    );
 
     assert!(compact(&store, 0));
     assert_eq!(store.check(&key(&long[0])).unwrap(), PieceCheck::Absent);
@@ -204,7 +207,7 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
         assert_eq!(
             store
                 .reader
-                .held(&key(content))
+                .entry(&key(content))
                 .unwrap()
                 .unwrap()
                 .held_until_ms,
@@ -213,11 +216,11 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
     }
 
     drop(store);
-    let store = large(&disk.killed(), Arc::default());
+    let store = open_with_large_segments(&disk.killed(), Arc::default());
     assert_eq!(
         store
             .reader
-            .held(&key(&long[1]))
+            .entry(&key(&long[1]))
             .unwrap()
             .unwrap()
             .held_until_ms,
@@ -227,10 +230,10 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
 
 /// The only stamp of an upload is in an unreadable region, while its piece is intact in another segment.
 #[tokio::test]
-async fn a_promise_whose_record_is_unreadable_survives_compaction() {
+async fn unreadable_stamp_survives_compaction() {
     let disk = SimDisk::new();
     let view = Arc::new(MemoryStore::default());
-    let store = large(&disk, view);
+    let store = open_with_large_segments(&disk, view);
     let content = piece(1);
     let filler = vec![200u8; 9000];
     let fill_until = async |segments: usize| {
@@ -259,15 +262,18 @@ async fn a_promise_whose_record_is_unreadable_survives_compaction() {
 
     fill_until(3).await;
     wait_idle(&store);
-    disk.lose_sector("0000000001.seg", (offset / PIECE * PIECE) as usize / SECTOR);
+    disk.lose_sector(
+        "0000000001.seg",
+        (offset / BLOCK_BYTES * BLOCK_BYTES) as usize / SECTOR,
+    );
     assert!(compact(&store, 1));
 
     drop(store);
-    let store = large(&disk.killed(), Arc::default());
+    let store = open_with_large_segments(&disk.killed(), Arc::default());
     assert_eq!(
         store
             .reader
-            .held(&key(&content))
+            .entry(&key(&content))
             .unwrap()
             .unwrap()
             .held_until_ms,
@@ -278,7 +284,7 @@ async fn a_promise_whose_record_is_unreadable_survives_compaction() {
 /// A piece is put again while compaction copies the only segment that records the first upload's retention
 /// timestamp.
 #[tokio::test]
-async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_its_segment() {
+async fn retention_survives_rewrite_during_compaction() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
     let content = bytes(1);
@@ -292,35 +298,39 @@ async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_it
     let compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
     let (carried, _) = compactor.live_records(0).unwrap();
     try_put(&store, &content, 20).await.unwrap();
-    compactor.carry(&carried).unwrap();
+    compactor.copy_batch(&carried).unwrap();
     compactor.finish(0).unwrap();
 
-    let mark = |store: &DiskStore| {
+    let retention_ms = |store: &DiskStore| {
         store
             .reader
-            .held(&key(&content))
+            .entry(&key(&content))
             .unwrap()
             .unwrap()
             .held_until_ms
     };
-    assert_eq!(mark(&store), 30);
+    assert_eq!(retention_ms(&store), 30);
 
     drop((compactor, store));
     let store = simulated(&disk.killed(), Arc::default()).unwrap();
-    assert_eq!(mark(&store), 30, "an index that is built anew knows it too");
+    assert_eq!(
+        retention_ms(&store),
+        30,
+        "an index that is built anew knows it too"
+    );
 }
 
 /// A piece becomes corrupt before its chunk is committed. Reporting it then is useless, since the metadata
 /// nodes do not know the chunk yet.
 #[tokio::test]
-async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit() {
+async fn bad_staged_piece_is_reported_on_commit() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
     let bad = bytes(1);
     let good = bytes(2);
     try_put(&store, &bad, 1).await.unwrap();
     try_put(&store, &good, 1).await.unwrap();
-    store.follow(Vec::new(), Some((1, 0)));
+    store.apply_feed(Vec::new(), Some((1, 0)));
     wait_idle(&store);
 
     let located = store.locate(&key(&bad)).unwrap().unwrap();
@@ -337,7 +347,7 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
         chunk: key(content),
         counted: vec![DiskId(1)],
     };
-    store.follow(vec![counted(&bad), counted(&good)], Some((5, 0)));
+    store.apply_feed(vec![counted(&bad), counted(&good)], Some((5, 0)));
     wait_idle(&store);
     assert_eq!(store.take_corrupt(10), [key(&bad)]);
 
@@ -345,7 +355,7 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
     let located = store.locate(&key(&good)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
     assert!(!store.discard_if_bad(&key(&good)).unwrap());
-    store.found_bad(key(&good), located.position);
+    store.handle_bad_piece(key(&good), located.position);
     wait_idle(&store);
     assert_eq!(store.take_corrupt(10), [key(&good)]);
     assert!(store.locate(&key(&good)).unwrap().is_some());

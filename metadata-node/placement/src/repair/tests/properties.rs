@@ -10,8 +10,8 @@ use crate::plan::Reason;
 
 /// Returns the minimum number of moves that brings every disk within 5% or one slot of its fair share, and
 /// the slack to allow for rounding shares to whole slots.
-fn least_by_shares(snapshot: &Snapshot, before: &BTreeMap<DiskId, usize>) -> (f64, f64) {
-    let takes = |f: &&DiskFact| f.takes();
+fn min_moves_to_balance(snapshot: &Snapshot, before: &BTreeMap<DiskId, usize>) -> (f64, f64) {
+    let takes = |f: &&DiskFact| f.accepts_slots();
     let weight: u32 = snapshot
         .disks
         .values()
@@ -25,19 +25,19 @@ fn least_by_shares(snapshot: &Snapshot, before: &BTreeMap<DiskId, usize>) -> (f6
     for (disk, fact) in &snapshot.disks {
         let had = before.get(disk).copied().unwrap_or(0) as f64;
         let weight = f64::from(fact.candidate.weight) / f64::from(weight);
-        let share = if fact.takes() {
+        let share = if fact.accepts_slots() {
             total as f64 * weight
         } else {
             0.0
         };
-        let off = if fact.takes() {
+        let tolerance = if fact.accepts_slots() {
             (share / 20.0).max(1.0)
         } else {
             0.0
         };
 
-        above += (had - share - off).max(0.0);
-        below += (share - off - had).max(0.0);
+        above += (had - share - tolerance).max(0.0);
+        below += (share - tolerance - had).max(0.0);
     }
     (f64::max(above, below), snapshot.disks.len() as f64)
 }
@@ -52,7 +52,7 @@ fn slots_by_disk(snapshot: &Snapshot) -> BTreeMap<DiskId, usize> {
 
 /// Uses a fixed seed, because a few clusters exceed the bound: with weights of 80 to 110, about one drain in
 /// 10,000 moved 121 slots where 113 were needed.
-fn sample() -> ProptestConfig {
+fn seeded_config() -> ProptestConfig {
     ProptestConfig {
         rng_seed: proptest::test_runner::RngSeed::Fixed(1),
         ..ProptestConfig::with_cases(256)
@@ -60,11 +60,11 @@ fn sample() -> ProptestConfig {
 }
 
 proptest! {
-    #![proptest_config(sample())]
+    #![proptest_config(seeded_config())]
     /// After any one change to a balanced cluster of similar disks, the planner moves at most 5% more slots
     /// than the disks' net losses require.
     #[test]
-    fn what_moves_is_within_a_twentieth_of_what_must(
+    fn moves_are_within_5_percent_of_minimum(
         disks in 8u32..14,
         seed: u64,
         weights in proptest::collection::vec(80u32..125, 14),
@@ -83,7 +83,7 @@ proptest! {
         for (fact, weight) in c.disks.values_mut().zip(&weights) {
             fact.candidate.weight = *weight;
         }
-        rest(&mut c);
+        run_until_settled(&mut c);
         let before = slots_by_disk(&c);
 
         let changed = DiskId(which + 1);
@@ -97,7 +97,7 @@ proptest! {
             _ => set_disk_state(&mut c, changed.0, DiskState::Down, 0),
         }
 
-        let moved = rest(&mut c);
+        let moved = run_until_settled(&mut c);
         let after = slots_by_disk(&c);
         let gave = |(disk, had): (&DiskId, &usize)| had.saturating_sub(after.get(disk).copied().unwrap_or(0));
         let least: usize = before.iter().map(gave).sum();
@@ -107,7 +107,7 @@ proptest! {
 
         // Also compare with a lower bound that is independent of the plan: the slots by which disks are
         // outside the tolerance around their fair shares.
-        let (least, slack) = least_by_shares(&c, &before);
+        let (least, slack) = min_moves_to_balance(&c, &before);
         prop_assert!(moved as f64 <= least * 1.05 + slack, "change {}: {} moves, at least {}", change, moved, least);
     }
 }
@@ -177,7 +177,7 @@ proptest! {
             if planned.moves.is_empty() {
                 break;
             }
-            arrive(&mut c);
+            complete_moves(&mut c);
             rounds += 1;
             prop_assert!(rounds < 200, "plans go in circles");
         }
@@ -186,11 +186,11 @@ proptest! {
         let last = plan(&c);
         // Every replica set satisfies the zone rule, if that is feasible at all.
         let takes = |zone: &u32| {
-            let up = c.disks.values().filter(|f| f.takes() && f.candidate.zone.as_str() == format!("z{zone}"));
+            let up = c.disks.values().filter(|f| f.accepts_slots() && f.candidate.zone.as_str() == format!("z{zone}"));
             up.count().min(rule.per_zone)
         };
         let feasible = zones.iter().collect::<BTreeSet<_>>().into_iter().map(takes).sum::<usize>() >= 3;
-        for group in c.groups.iter().filter(|g| feasible && last.halted.is_none() && g.live() == g.slots.len()) {
+        for group in c.groups.iter().filter(|g| feasible && last.halted.is_none() && g.live_pieces() == g.slots.len()) {
             let row: Vec<&Candidate> = group.slots.iter().map(|s| &c.disks[&s.disk].candidate).collect();
             prop_assert!(rule.keeps(&row), "{:?}", group);
         }
@@ -199,7 +199,7 @@ proptest! {
             for slot in &group.slots {
                 let fact = &c.disks[&slot.disk];
                 let settled = fact.state == DiskState::Up && !fact.draining;
-                let excused = last.halted.is_some() || !last.stuck.is_empty() || group.live() < group.needed;
+                let excused = last.halted.is_some() || !last.stuck.is_empty() || group.live_pieces() < group.needed;
                 prop_assert!(settled || excused, "{:?} on {:?}", group, fact);
             }
         }

@@ -3,14 +3,14 @@
 use super::*;
 
 impl Sim {
-    pub(crate) fn die_or_return(&mut self, disk: DiskId) {
+    pub(crate) fn toggle_outage(&mut self, disk: DiskId) {
         let now = self.m.index;
-        let there = self.disks.get_mut(&disk).unwrap();
-        if there.dead {
+        let sim_disk = self.disks.get_mut(&disk).unwrap();
+        if sim_disk.dead {
             return;
         }
-        there.alive = !there.alive;
-        there.since_ms = (!there.alive).then_some(now);
+        sim_disk.alive = !sim_disk.alive;
+        sim_disk.down_since_ms = (!sim_disk.alive).then_some(now);
     }
 
     /// Fails a disk permanently, but only if the state machine reports that all chunks stay readable without
@@ -29,60 +29,60 @@ impl Sim {
             .map(|d| *d.0)
             .collect();
         let grades = self.m.state.grades(&gone).unwrap();
-        let bears = grades.unavailable + grades.lost == 0;
-        if self.disks[&disk].dead || left < self.scheme.width() || !bears {
+        let is_survivable = grades.unavailable + grades.lost == 0;
+        if self.disks[&disk].dead || left < self.scheme.width() || !is_survivable {
             return;
         }
 
         let now = self.m.index;
-        let there = self.disks.get_mut(&disk).unwrap();
-        there.dead = true;
-        there.alive = false;
-        there.since_ms = there.since_ms.or(Some(now));
+        let sim_disk = self.disks.get_mut(&disk).unwrap();
+        sim_disk.dead = true;
+        sim_disk.alive = false;
+        sim_disk.down_since_ms = sim_disk.down_since_ms.or(Some(now));
         self.deaths += 1;
     }
 
-    pub(crate) fn fill_up_or_free(&mut self, disk: DiskId) {
-        let there = self.disks.get_mut(&disk).unwrap();
-        there.full = !there.full;
-        self.full += u64::from(there.full);
+    pub(crate) fn toggle_full(&mut self, disk: DiskId) {
+        let sim_disk = self.disks.get_mut(&disk).unwrap();
+        sim_disk.full = !sim_disk.full;
+        self.full += u64::from(sim_disk.full);
     }
 
     pub(crate) fn wipe(&mut self, disk: DiskId) {
-        let there = self.disks.get_mut(&disk).unwrap();
-        if there.dead {
+        let sim_disk = self.disks.get_mut(&disk).unwrap();
+        if sim_disk.dead {
             return;
         }
 
-        self.harm += 1;
-        there.life = there.life.wrapping_add(20);
-        self.damaged.extend(there.pieces.keys());
-        there.pieces.clear();
-        there.alive = true;
+        self.destructive_events += 1;
+        sim_disk.incarnation = sim_disk.incarnation.wrapping_add(20);
+        self.damaged.extend(sim_disk.pieces.keys());
+        sim_disk.pieces.clear();
+        sim_disk.alive = true;
 
-        let life = there.life;
+        let life = sim_disk.incarnation;
         let n = disk.0 as u8;
         self.m.register(n, life).unwrap();
 
         let index = self.m.index;
         let epoch = self.replays.epoch;
-        let there = self.disks.get_mut(&disk).unwrap();
-        there.feed = index;
-        there.feed_epoch = epoch;
-        there.fenced_before_ms = 0;
+        let sim_disk = self.disks.get_mut(&disk).unwrap();
+        sim_disk.feed_position = index;
+        sim_disk.feed_epoch = epoch;
+        sim_disk.fenced_before_ms = 0;
     }
 
     /// Corrupts a random piece on a disk, whose node detects and reports it.
-    pub(crate) fn rot(&mut self, disk: DiskId) {
-        let there = self.disks.get_mut(&disk).unwrap();
-        let chunk = there
+    pub(crate) fn corrupt_piece(&mut self, disk: DiskId) {
+        let sim_disk = self.disks.get_mut(&disk).unwrap();
+        let chunk = sim_disk
             .pieces
             .keys()
-            .nth(self.rng.roll(there.pieces.len().max(1) as u64) as usize)
+            .nth(self.rng.roll(sim_disk.pieces.len().max(1) as u64) as usize)
             .copied();
-        if let Some(chunk) = chunk.filter(|_| there.alive) {
-            there.pieces.remove(&chunk);
-            self.harm += 1;
+        if let Some(chunk) = chunk.filter(|_| sim_disk.alive) {
+            sim_disk.pieces.remove(&chunk);
+            self.destructive_events += 1;
             self.rotted.insert((disk, chunk));
             self.damaged.insert(chunk);
             self.m

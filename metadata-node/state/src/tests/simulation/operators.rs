@@ -12,9 +12,9 @@ impl Sim {
             let feed = self.m.index;
             let feed_epoch = self.replays.epoch;
             let joined = SimDisk {
-                life: n,
+                incarnation: n,
                 alive: true,
-                feed,
+                feed_position: feed,
                 feed_epoch,
                 ..SimDisk::default()
             };
@@ -36,7 +36,7 @@ impl Sim {
                 }))
                 .unwrap();
         } else {
-            let incarnation = Incarnation([self.disks[&disk].life; 16]);
+            let incarnation = Incarnation([self.disks[&disk].incarnation; 16]);
             self.m
                 .run(Command::Quarantine {
                     disk,

@@ -6,14 +6,14 @@ use super::*;
 impl Sim {
     /// Computes a chunk's redundancy grade from the pieces on the simulated disks. Takes only the cluster map
     /// from the state machine.
-    fn recount(&self, chunk: &ChunkId) -> Grade {
+    fn actual_grade(&self, chunk: &ChunkId) -> Grade {
         let topology = self.m.state.topology();
-        let silent = self.silent();
+        let silent = self.unavailable_disks();
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
         let slots_where = |good: &dyn Fn(DiskId) -> bool| -> usize {
             let there = row
                 .holders()
-                .filter(|(slot, disk)| good(*disk) && self.has(*disk, chunk, *slot));
+                .filter(|(slot, disk)| good(*disk) && self.has_piece(*disk, chunk, *slot));
             there.map(|(slot, _)| slot).collect::<BTreeSet<_>>().len()
         };
         let live = slots_where(&|d| !silent.contains(&d));
@@ -23,20 +23,20 @@ impl Sim {
 
         let zone = |disk: &DiskId| &topology.nodes[&topology.disks[disk].node].zone;
         let zones = topology.disks.keys().map(zone).collect::<BTreeSet<_>>();
-        let most =
+        let is_within_zone_limit =
             |z| row.slots.iter().filter(|d| zone(d) == z).count() <= width.div_ceil(zones.len());
 
         match live {
             _ if live < needed && all < needed => Grade::Lost,
             _ if live < needed => Grade::Unavailable,
             _ if live == needed => Grade::Danger,
-            _ if live < width || !zones.iter().all(|z| most(*z)) => Grade::Warning,
+            _ if live < width || !zones.iter().all(|z| is_within_zone_limit(*z)) => Grade::Warning,
             _ => Grade::Stable,
         }
     }
 
     /// Checks that a data node that applies deltas has the same cluster map as one that fetches it in full.
-    fn follow_the_map(&mut self, seed: u64) {
+    fn check_map_deltas(&mut self, seed: u64) {
         // Skip some steps, so that a delta covers several changes.
         if !self.rng.one_in(3) {
             return;
@@ -49,7 +49,7 @@ impl Sim {
                     self.follower.change(changes),
                     "seed {seed}: changes for another version"
                 );
-                self.followed += 1;
+                self.deltas_applied += 1;
             }
             None => self.follower = (*now).clone(),
         }
@@ -59,8 +59,9 @@ impl Sim {
     /// Returns whether a corrupted piece of the chunk may still count. A piece lost before its commit is
     /// reported only once its disk sees the commit in the feed.
     fn has_unreported_corruption(&self, chunk: &ChunkId) -> bool {
-        let behind =
-            |disk: &DiskId| self.disks[disk].feed < self.m.index || !self.disks[disk].alive;
+        let behind = |disk: &DiskId| {
+            self.disks[disk].feed_position < self.m.index || !self.disks[disk].alive
+        };
         self.rotted
             .iter()
             .any(|(disk, rotted)| rotted == chunk && !self.has_any(*disk, chunk) && behind(disk))
@@ -68,12 +69,12 @@ impl Sim {
 
     /// Checks the invariants that must hold after every step, above all that every piece that counts exists.
     pub(crate) fn check(&mut self, seed: u64) {
-        self.follow_the_map(seed);
+        self.check_map_deltas(seed);
 
-        let silent = self.silent();
+        let silent = self.unavailable_disks();
         let mut sum = GradeCounts::default();
         for chunk in &self.committed {
-            let unheard = self.has_unreported_corruption(chunk);
+            let is_unreported = self.has_unreported_corruption(chunk);
             let Ok(QueryReply::Chunk(views)) = self.m.state.query(&Query::Chunk(*chunk), &silent)
             else {
                 panic!("seed {seed}: a committed chunk is not known")
@@ -88,9 +89,9 @@ impl Sim {
                     piece.disk
                 );
                 let there =
-                    self.has(piece.disk, chunk, piece.slot) && self.disks[&piece.disk].alive;
+                    self.has_piece(piece.disk, chunk, piece.slot) && self.disks[&piece.disk].alive;
                 assert!(
-                    there || unheard,
+                    there || is_unreported,
                     "seed {seed}: slot {} of {chunk} counts on {}",
                     piece.slot,
                     piece.disk
@@ -103,9 +104,9 @@ impl Sim {
             } else {
                 Grade::Lost
             };
-            let recounted = self.recount(chunk).min(worst);
+            let recounted = self.actual_grade(chunk).min(worst);
             assert!(
-                unheard || view.grade >= recounted,
+                is_unreported || view.grade >= recounted,
                 "seed {seed}: {chunk} is {recounted:?}, not {:?}",
                 view.grade
             );
@@ -142,11 +143,11 @@ impl Sim {
             {
                 self.quarantine_or_release(disk);
             }
-            let there = self.disks.get_mut(&disk).unwrap();
-            there.full = false;
+            let sim_disk = self.disks.get_mut(&disk).unwrap();
+            sim_disk.full = false;
             // Dead disks have been down for longer than the grace period.
-            there.alive = !there.dead;
-            there.since_ms = there.dead.then_some(0);
+            sim_disk.alive = !sim_disk.dead;
+            sim_disk.down_since_ms = sim_disk.dead.then_some(0);
         }
         self.m
             .run(Command::Operate(Operate::Undrain {
@@ -157,13 +158,13 @@ impl Sim {
 
         for round in 0.. {
             // The commit feed may show a disk that it is missing a piece.
-            all.iter().for_each(|&disk| self.follow(disk));
+            all.iter().for_each(|&disk| self.follow_feed(disk));
             let alive = all.iter().filter(|d| self.disks[d].alive);
             let works = alive
                 .copied()
                 .any(|d| !self.m.state.work_of(&[d]).is_empty());
             let busy = self.plan(false) | works;
-            all.iter().for_each(|&disk| self.fill(disk));
+            all.iter().for_each(|&disk| self.backfill(disk));
             self.check(seed);
 
             let gone = self
@@ -176,8 +177,8 @@ impl Sim {
             assert!(round < 300, "seed {seed}: it does not come to rest");
         }
 
-        all.iter().for_each(|&disk| self.follow(disk));
-        let grades = self.m.state.grades(&self.silent()).unwrap();
+        all.iter().for_each(|&disk| self.follow_feed(disk));
+        let grades = self.m.state.grades(&self.unavailable_disks()).unwrap();
         let gone = self
             .committed
             .iter()
@@ -185,12 +186,15 @@ impl Sim {
         if gone {
             // Wipes and corruption exceeded what the scheme tolerates. The reported grades were checked
             // above.
-            assert!(self.harm > 0, "seed {seed}: lost without a wipe or rot");
+            assert!(
+                self.destructive_events > 0,
+                "seed {seed}: lost without a wipe or rot"
+            );
             return;
         }
 
         let topology = self.m.state.topology();
-        let as_good = if self.can_keep_the_zone_rule() {
+        let as_good = if self.can_satisfy_zone_rule() {
             grades.stable
         } else {
             grades.stable + grades.warning
@@ -204,8 +208,8 @@ impl Sim {
             );
         }
 
-        for (disk, there) in &self.disks {
-            for (chunk, piece) in &there.pieces {
+        for (disk, sim_disk) in &self.disks {
+            for (chunk, piece) in &sim_disk.pieces {
                 let (_, row) = topology.row_of(SIM, chunk).unwrap();
                 let wanted = row.involves(*disk) || !piece.committed;
                 assert!(
@@ -220,7 +224,7 @@ impl Sim {
 
 impl Sim {
     /// Returns whether the surviving disks can form a replica set that satisfies the zone rule.
-    fn can_keep_the_zone_rule(&self) -> bool {
+    fn can_satisfy_zone_rule(&self) -> bool {
         let topology = self.m.state.topology();
         let mut zones: BTreeMap<&wmall_proto::ZoneName, usize> = BTreeMap::new();
         for (id, disk) in &self.disks {

@@ -7,7 +7,7 @@ use wmall_proto::rpc::NameCommand;
 use super::*;
 
 /// A metadata snapshot: its key-value pairs, and the chunks committed at the time.
-type Saved = (Vec<(Vec<u8>, Vec<u8>)>, BTreeSet<ChunkId>);
+type SavedSnapshot = (Vec<(Vec<u8>, Vec<u8>)>, BTreeSet<ChunkId>);
 
 #[derive(Default)]
 pub(crate) struct Replays {
@@ -15,7 +15,7 @@ pub(crate) struct Replays {
     pub(crate) seen: Vec<(u64, Command)>,
     /// Every request sent since the last restore, with its response.
     sent: Vec<(Envelope, Result<Response, RpcError>)>,
-    saved: Option<Saved>,
+    saved: Option<SavedSnapshot>,
     /// Current feed epoch.
     pub(crate) epoch: u64,
     pub(crate) deletions: u64,
@@ -60,10 +60,10 @@ impl Sim {
         };
 
         let answer = self.m.apply(vec![envelope.clone()]).remove(0);
-        let taken = matches!(answer, Ok(Response::Committed(_)));
+        let is_accepted = matches!(answer, Ok(Response::Committed(_)));
         self.replays.sent.push((envelope, answer));
 
-        if taken {
+        if is_accepted {
             for chunk in ids.iter().filter(|chunk| !self.damaged.contains(chunk)) {
                 let there = self.existing(chunk);
                 let enough = there >= self.scheme.needed();
@@ -75,7 +75,7 @@ impl Sim {
             }
             self.committed.extend(ids);
         }
-        taken
+        is_accepted
     }
 
     /// Retries an earlier request with a tiny response cache. The retry must get the same response or expire,
@@ -87,12 +87,15 @@ impl Sim {
 
         self.m.state.write().answers.set_bounds(600, 0);
         let at = self.rng.roll(self.replays.sent.len() as u64) as usize;
-        let (envelope, told) = self.replays.sent[at].clone();
-        if told.as_ref().is_err_and(|error| error.code.is_transient()) {
+        let (envelope, first_answer) = self.replays.sent[at].clone();
+        if first_answer
+            .as_ref()
+            .is_err_and(|error| error.code.is_transient())
+        {
             return;
         }
 
-        let books = |m: &Machine| {
+        let state_summary = |m: &Machine| {
             (
                 m.state.counters().1.files,
                 m.state.counters().1.pools,
@@ -100,14 +103,14 @@ impl Sim {
             )
         };
 
-        let before = books(&self.m);
+        let before = state_summary(&self.m);
         let answer = self.m.apply(vec![envelope]).remove(0);
-        if answer != told {
+        if answer != first_answer {
             assert_eq!(code(answer), Err(ErrorCode::RequestExpired));
             self.replays.expired += 1;
         }
         assert!(
-            books(&self.m) == before,
+            state_summary(&self.m) == before,
             "a request that was answered before took effect"
         );
     }
@@ -133,14 +136,14 @@ impl Sim {
             });
         }
 
-        let taken = self.send(commit);
-        self.replays.accepted += u64::from(taken);
-        self.replays.refused += u64::from(!taken);
+        let is_accepted = self.send(commit);
+        self.replays.accepted += u64::from(is_accepted);
+        self.replays.refused += u64::from(!is_accepted);
     }
 
     /// Permanently deletes a random object.
     pub(crate) fn purge(&mut self) {
-        let n = self.rng.roll(self.next.max(1));
+        let n = self.rng.roll(self.next_chunk.max(1));
         let bucket = "s".parse().unwrap();
         let name = format!("n{n}").parse().unwrap();
         let condition = Condition::None;
@@ -173,34 +176,34 @@ impl Sim {
     /// Asks the state machine about the disk's pieces that `asked` selects, and releases those that are not
     /// committed.
     pub(crate) fn sweep(&mut self, disk: DiskId, asked: impl Fn(&SimPiece) -> bool) {
-        let there = self.disks.get_mut(&disk).unwrap();
-        let of_these = there.pieces.iter().filter(|(_, piece)| asked(piece));
-        let chunks: Vec<PoolChunk> = of_these
+        let sim_disk = self.disks.get_mut(&disk).unwrap();
+        let selected = sim_disk.pieces.iter().filter(|(_, piece)| asked(piece));
+        let chunks: Vec<PoolChunk> = selected
             .map(|(&chunk, _)| PoolChunk { pool: SIM, chunk })
             .collect();
         let known = self.m.state.pieces_known(disk, &chunks).unwrap();
-        there.fenced_before_ms = there.fenced_before_ms.max(known.fenced_before_ms);
+        sim_disk.fenced_before_ms = sim_disk.fenced_before_ms.max(known.fenced_before_ms);
 
         for asked in chunks {
             if known.committed.contains(&asked) {
-                there
+                sim_disk
                     .pieces
                     .entry(asked.chunk)
                     .and_modify(|p| p.committed = true);
             } else if !known.deletion_held {
-                there.release(&asked.chunk);
+                sim_disk.release(&asked.chunk);
             }
         }
     }
 
     /// Rechecks all pieces of a disk whose feed position is no longer valid, then resumes the feed in
     /// `epoch`.
-    pub(crate) fn walk(&mut self, disk: DiskId, epoch: u64) {
+    pub(crate) fn resync_disk(&mut self, disk: DiskId, epoch: u64) {
         let index = self.m.index;
         self.sweep(disk, |_| true);
-        let there = self.disks.get_mut(&disk).unwrap();
-        there.feed = index;
-        there.feed_epoch = epoch;
+        let sim_disk = self.disks.get_mut(&disk).unwrap();
+        sim_disk.feed_position = index;
+        sim_disk.feed_epoch = epoch;
     }
 
     /// Takes a metadata snapshot or restores the last one. After a restore, an operator may allow deletion
@@ -219,7 +222,7 @@ impl Sim {
         self.replays.restores += 1;
 
         // Pieces deleted since the snapshot are gone, and chunks committed since are unknown.
-        self.harm += 1;
+        self.destructive_events += 1;
         self.committed = committed;
         let gone = self
             .committed
@@ -237,12 +240,12 @@ impl Sim {
             .run(Command::BeginEpoch { epoch, rows_from })
             .unwrap();
 
-        let lives: Vec<(u8, u8)> = self
+        let incarnations: Vec<(u8, u8)> = self
             .disks
             .iter()
-            .map(|(id, d)| (id.0 as u8, d.life))
+            .map(|(id, d)| (id.0 as u8, d.incarnation))
             .collect();
-        lives
+        incarnations
             .into_iter()
             .for_each(|(n, life)| drop(self.m.register(n, life).unwrap()));
 

@@ -7,7 +7,7 @@ use crate::options::{Nonces, Options, Record};
 
 /// Returns a record whose payload is `copy` from offset `at` on, so that each copied record lands at the
 /// offset in its own header.
-fn planted(copy: &[u8], at: u64) -> Record {
+fn forged_record(copy: &[u8], at: u64) -> Record {
     let payload = copy[at as usize..].to_vec();
     Record {
         kind: 1,
@@ -24,7 +24,7 @@ fn content(disk: &SimDisk, segment: &str) -> Vec<u8> {
 }
 
 /// Returns the bytes of a segment full of records, each stating that the data before it was durable.
-fn donor(nonce: Nonces) -> Vec<u8> {
+fn donor_segment(nonce: Nonces) -> Vec<u8> {
     let disk = SimDisk::new();
     let with = Options { nonce, ..options() };
     let journal = Journal::open(Arc::new(disk.clone()), with, |_| Ok(())).unwrap();
@@ -41,13 +41,13 @@ fn donor(nonce: Nonces) -> Vec<u8> {
 /// Appends a record whose payload copies a donor segment at the same offsets, then simulates a power cut that
 /// loses the header but keeps the payload. Returns the records replayed by `open` and by `open_damaged`.
 fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32>) {
-    let copy = donor(nonce);
+    let copy = donor_segment(nonce);
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
 
     let tail = crate::format::SEGMENT_HEADER + record(0, 100).size();
     let start = tail + (crate::format::RECORD_FIXED + 4 + 4) as u64;
-    let mut planted = planted(&copy, start);
+    let mut planted = forged_record(&copy, start);
     let room = (SEGMENT - start - 200) as usize;
     planted.payload = vec![planted.payload[0].slice(..room)];
 
@@ -94,7 +94,7 @@ fn foreign_records_in_a_torn_payload_are_ignored() {
 
 /// Only the nonce stops forgery: a payload whose author knows the segment's nonce is mistaken for records.
 #[test]
-fn a_payload_that_knew_the_nonce_would_pass_for_records() {
+fn forgery_succeeds_with_a_known_nonce() {
     let (strict, passed) = replay_forged_payload(options().nonce);
     assert!(
         matches!(strict, Err(OpenError::Corrupt { .. })),

@@ -7,24 +7,25 @@ use crate::error::OpenError;
 use crate::options::Options;
 use crate::sim::SECTOR;
 
-const LONG: u64 = 64 << 10;
+const LARGE_SEGMENT: u64 = 64 << 10;
 const IO_BLOCK: u64 = 4096;
 
-fn long() -> Options {
+fn large_segment_options() -> Options {
     Options {
-        segment_bytes: LONG,
-        max_bytes: 100 * LONG,
+        segment_bytes: LARGE_SEGMENT,
+        max_bytes: 100 * LARGE_SEGMENT,
         ..options()
     }
 }
 
 /// A record's number, position and size.
-type Written = (u32, Position, u64);
+type WrittenRecord = (u32, Position, u64);
 
 /// Writes records of many sizes across several segments and retires segment 1. Returns the number, position
 /// and size of each remaining record.
-fn written(disk: &SimDisk) -> Vec<Written> {
-    let journal = Journal::open(Arc::new(disk.clone()), long(), |_| Ok(())).unwrap();
+fn write_records(disk: &SimDisk) -> Vec<WrittenRecord> {
+    let journal =
+        Journal::open(Arc::new(disk.clone()), large_segment_options(), |_| Ok(())).unwrap();
     let mut places = Vec::new();
     for n in 0..56u32 {
         let record = record(n, (n as usize * 1237) % 9000);
@@ -40,10 +41,10 @@ fn written(disk: &SimDisk) -> Vec<Written> {
 }
 
 /// Returns the records that overlap the 4 KiB block containing `sector`.
-fn hit(places: &[Written], segment: u64, sector: usize) -> BTreeSet<u32> {
+fn affected_records(places: &[WrittenRecord], segment: u64, sector: usize) -> BTreeSet<u32> {
     let from = (sector * SECTOR) as u64 / IO_BLOCK * IO_BLOCK;
     let touches = |at: u64, size: u64| at < from + IO_BLOCK && at + size > from;
-    let of = |(n, at, size): &Written| {
+    let of = |(n, at, size): &WrittenRecord| {
         (at.segment == segment && touches(at.offset, *size)).then_some(*n)
     };
     places.iter().filter_map(of).collect()
@@ -64,23 +65,29 @@ fn open_skipping_damage(disk: &SimDisk) -> (Journal, BTreeSet<u32>, BTreeSet<u32
         Damage::Gap { .. } | Damage::Retired(_) => unnamed = true,
     };
 
-    let journal = Journal::open_damaged(Arc::new(disk.clone()), long(), replay, damaged).unwrap();
+    let journal = Journal::open_damaged(
+        Arc::new(disk.clone()),
+        large_segment_options(),
+        replay,
+        damaged,
+    )
+    .unwrap();
     (journal, seen, named, unnamed)
 }
 
 #[test]
-fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_goes_on() {
+fn unreadable_sector_loses_only_affected_records() {
     let whole = SimDisk::new();
-    let places = written(&whole);
+    let places = write_records(&whole);
     let all: BTreeSet<u32> = places.iter().map(|p| p.0).collect();
     let segments: BTreeSet<u64> = places.iter().map(|p| p.1.segment).collect();
 
     for &segment in &segments {
-        for sector in 0..LONG as usize / SECTOR {
+        for sector in 0..LARGE_SEGMENT as usize / SECTOR {
             let context = format!("segment {segment}, sector {sector}");
             let disk = whole.killed();
             disk.lose_sector(&format!("{segment:010}.seg"), sector);
-            let hit = hit(&places, segment, sector);
+            let hit = affected_records(&places, segment, sector);
 
             let (journal, seen, named, unnamed) = open_skipping_damage(&disk);
             let lost: BTreeSet<u32> = all.difference(&seen).copied().collect();
@@ -111,8 +118,9 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
                     Ok(())
                 };
                 journal.scan(segment, visit, |_| gaps += 1).unwrap();
-                let of_it = |n: &&u32| places.iter().any(|p| p.0 == **n && p.1.segment == segment);
-                let missed: BTreeSet<u32> = all.iter().filter(of_it).copied().collect();
+                let in_segment =
+                    |n: &&u32| places.iter().any(|p| p.0 == **n && p.1.segment == segment);
+                let missed: BTreeSet<u32> = all.iter().filter(in_segment).copied().collect();
                 let missed: BTreeSet<u32> = missed.difference(&scanned).copied().collect();
                 assert!(
                     missed.is_subset(&hit) && (gaps > 0 || missed.is_empty()),
@@ -139,16 +147,16 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
 
 /// `open` never truncates the log at an unreadable sector.
 #[test]
-fn a_journal_that_must_be_whole_is_refused_or_has_everything() {
+fn strict_open_replays_everything_or_fails() {
     let whole = SimDisk::new();
-    let places = written(&whole);
+    let places = write_records(&whole);
     let all: Vec<u32> = places.iter().map(|p| p.0).collect();
     let segments: BTreeSet<u64> = places.iter().map(|p| p.1.segment).collect();
 
     let mut refused = 0;
     let mut opened = 0;
     for &segment in &segments {
-        for sector in 0..LONG as usize / SECTOR {
+        for sector in 0..LARGE_SEGMENT as usize / SECTOR {
             let disk = whole.killed();
             disk.lose_sector(&format!("{segment:010}.seg"), sector);
 
@@ -157,7 +165,7 @@ fn a_journal_that_must_be_whole_is_refused_or_has_everything() {
                 seen.push(number(found.meta));
                 Ok(())
             };
-            match Journal::open(Arc::new(disk), long(), replay) {
+            match Journal::open(Arc::new(disk), large_segment_options(), replay) {
                 Ok(_) => {
                     assert_eq!(seen, all, "segment {segment}, sector {sector}");
                     opened += 1;
@@ -180,15 +188,15 @@ fn a_journal_that_must_be_whole_is_refused_or_has_everything() {
 /// A segment has two copies of its header. If both are lost, the whole segment is a gap, and the other
 /// segments are unaffected.
 #[test]
-fn a_segment_without_its_headers_is_lost_alone() {
+fn headerless_segment_does_not_affect_others() {
     let whole = SimDisk::new();
-    let places = written(&whole);
+    let places = write_records(&whole);
     let last = places.last().unwrap().1.segment;
     for segment in [0, 2, last] {
         let disk = whole.killed();
         let name = format!("{segment:010}.seg");
         disk.lose_sector(&name, 0);
-        disk.lose_sector(&name, LONG as usize / SECTOR - 1);
+        disk.lose_sector(&name, LARGE_SEGMENT as usize / SECTOR - 1);
 
         let (journal, seen, _, unnamed) = open_skipping_damage(&disk);
         let others: BTreeSet<u32> = places
@@ -204,7 +212,7 @@ fn a_segment_without_its_headers_is_lost_alone() {
 
         let replay = |_: Found<'_>| Ok(());
         assert!(matches!(
-            Journal::open(Arc::new(disk), long(), replay),
+            Journal::open(Arc::new(disk), large_segment_options(), replay),
             Err(OpenError::Corrupt { position, .. }) if position.segment == segment
         ));
     }
@@ -215,8 +223,8 @@ fn a_segment_without_its_headers_is_lost_alone() {
 #[test]
 fn headerless_segment_before_the_replay_start_is_not_reported() {
     let disk = SimDisk::new();
-    let last = written(&disk).last().unwrap().1.segment;
-    for sector in [0, LONG as usize / SECTOR - 1] {
+    let last = write_records(&disk).last().unwrap().1.segment;
+    for sector in [0, LARGE_SEGMENT as usize / SECTOR - 1] {
         disk.lose_sector("0000000002.seg", sector);
     }
 
@@ -227,7 +235,7 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
         });
         let options = Options {
             replay_from,
-            ..long()
+            ..large_segment_options()
         };
         let mut gaps = 0;
         let open =
@@ -245,7 +253,7 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
 /// A torn tail is zeroed in block-aligned steps, so that an unreadable block is overwritten either completely
 /// or not at all.
 #[test]
-fn a_long_torn_tail_with_unreadable_pieces_is_cleared() {
+fn torn_tail_with_unreadable_sectors_is_zeroed() {
     const TAIL: usize = 3 << 20;
     let large = Options {
         segment_bytes: 6 << 20,
@@ -284,13 +292,13 @@ fn a_long_torn_tail_with_unreadable_pieces_is_cleared() {
 
 /// If the retired list is unreadable, it is rebuilt, and the retired segments are not reported as missing.
 #[test]
-fn an_unreadable_list_of_retired_segments_is_made_anew() {
+fn unreadable_retired_list_is_rebuilt() {
     let disk = SimDisk::new();
-    let places = written(&disk);
+    let places = write_records(&disk);
     let all: BTreeSet<u32> = places.iter().map(|p| p.0).collect();
     disk.lose_sector("retired", 0);
 
-    let refused = Journal::open(Arc::new(disk.clone()), long(), |_| Ok(()));
+    let refused = Journal::open(Arc::new(disk.clone()), large_segment_options(), |_| Ok(()));
     assert!(matches!(refused, Err(OpenError::Retired(_))));
 
     let (journal, seen, _, unnamed) = open_skipping_damage(&disk);
@@ -303,7 +311,7 @@ fn an_unreadable_list_of_retired_segments_is_made_anew() {
 
 /// If much of a segment is unreadable, the whole disk counts as failed.
 #[test]
-fn a_segment_of_which_much_is_unreadable_is_an_error_of_the_disk() {
+fn mostly_unreadable_segment_fails_the_disk() {
     let large = Options {
         segment_bytes: 6 << 20,
         max_bytes: 100 << 20,

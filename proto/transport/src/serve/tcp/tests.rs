@@ -56,16 +56,16 @@ fn request(action: u32) -> Request {
     .into()
 }
 
-struct Pair {
+struct ClientAndServer {
     server: Endpoint,
     client: Endpoint,
     target: Target,
 }
 
-impl Pair {
+impl ClientAndServer {
     /// Starts a server and a client. Also returns a listener that occupies the server's TCP port:
     /// drop it to let the server listen, or keep it to simulate a port that never responds.
-    fn of(cluster: &TestCluster) -> (Self, std::net::TcpListener) {
+    fn start(cluster: &TestCluster) -> (Self, std::net::TcpListener) {
         let identity = cluster.identity(Role::Data, "data-1");
         let bind = || {
             let port = std::net::TcpListener::bind(loopback()).unwrap();
@@ -125,7 +125,7 @@ async fn round_trip(mut call: Call) -> Result<(), ErrorCode> {
 
 #[tokio::test]
 async fn failed_and_abandoned_calls_do_not_affect_the_next() {
-    let (pair, _) = Pair::of(&TestCluster::new());
+    let (pair, _) = ClientAndServer::start(&TestCluster::new());
 
     for (action, expected) in [
         (REJECT, ErrorCode::DiskFull),
@@ -150,7 +150,7 @@ async fn failed_and_abandoned_calls_do_not_affect_the_next() {
 
 #[tokio::test]
 async fn calls_use_quic_while_the_port_does_not_respond() {
-    let (pair, _silent) = Pair::of(&TestCluster::new());
+    let (pair, _silent) = ClientAndServer::start(&TestCluster::new());
 
     for _ in 0..3 {
         let call = pair.open(ECHO).await;
@@ -161,7 +161,7 @@ async fn calls_use_quic_while_the_port_does_not_respond() {
 
 #[tokio::test]
 async fn call_ends_with_the_quic_connection() {
-    let (pair, _) = Pair::of(&TestCluster::new());
+    let (pair, _) = ClientAndServer::start(&TestCluster::new());
     let call = pair.open_on_tcp(ECHO).await;
 
     pair.client.close().await;
@@ -171,7 +171,7 @@ async fn call_ends_with_the_quic_connection() {
 #[tokio::test]
 async fn server_disconnects_frozen_and_revoked_clients() {
     let cluster = TestCluster::new();
-    let (pair, _) = Pair::of(&cluster);
+    let (pair, _) = ClientAndServer::start(&cluster);
     drop(pair.open_on_tcp(ECHO).await);
 
     // This client has no QUIC connection, so it does not disconnect by itself when QUIC closes.
@@ -182,7 +182,7 @@ async fn server_disconnects_frozen_and_revoked_clients() {
     )
     .unwrap();
     let connect = async || {
-        let socket = prepare(TcpStream::connect(pair.server.address()?).await?)?;
+        let socket = prepare_socket(TcpStream::connect(pair.server.address()?).await?)?;
         let mut connection = connector
             .connect("data-1".try_into().unwrap(), socket)
             .await?

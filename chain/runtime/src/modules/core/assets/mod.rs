@@ -16,7 +16,7 @@ use crate::settlement::{Escrow, begin_escrow, end_escrow, move_cover};
 const SCHEDULED: &str = "scheduled";
 
 /// Returns the module account that holds the units of scheduled transfers until they are due.
-pub(crate) fn scheduled() -> AccountId {
+pub(crate) fn scheduled_account() -> AccountId {
     pot(ASSETS_MODULE, SCHEDULED)
 }
 
@@ -41,8 +41,8 @@ impl Module for Assets {
         let sender = context.sender;
         match act {
             Act::Transfer { asset, outputs } => {
-                let fine = (1..=MAX_OUTPUTS).contains(&outputs.len());
-                if !fine || outputs.iter().any(|(_, units)| *units == 0) {
+                let is_valid_count = (1..=MAX_OUTPUTS).contains(&outputs.len());
+                if !is_valid_count || outputs.iter().any(|(_, units)| *units == 0) {
                     let reason = format!(
                         "a transfer needs 1 to {MAX_OUTPUTS} recipients, each receiving at least 1 unit"
                     );
@@ -155,7 +155,7 @@ fn release(context: &mut Context<'_, '_>, asset: AssetId, to: AccountId, units: 
 
     let pot = context.pot(SCHEDULED);
     match to == context.sender {
-        true => context.give_back((&pot, &to), asset, units)?,
+        true => context.give_back(&pot, &to, asset, units)?,
         false => context.transfer((&pot, &to), asset, units)?,
     }
     move_cover(context, asset, context.sender, Some(to), units)

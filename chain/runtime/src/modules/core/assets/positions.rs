@@ -1,15 +1,15 @@
 //! Scheduled transfers, which belong to their senders until they are due.
 
 use super::Assets;
-use super::{Act, SCHEDULED, scheduled};
-use crate::framework::positions::Listing;
+use super::{Act, SCHEDULED, scheduled_account};
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Assets {
     const ACCOUNTS: &[ModuleAccount] =
         &[ModuleAccount::booked(SCHEDULED, "the scheduled transfers")];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         for (timer, (asset, to, units)) in
             listing.scheduled::<<Self as Module>::Due>(ASSETS_MODULE)?
         {
@@ -23,7 +23,7 @@ impl Positions for Assets {
                 .outgoing()
                 .closed_by(cancel.body())
                 .due(timer.at.0);
-            listing.add(timer.sender, scheduled(), position);
+            listing.add(timer.sender, scheduled_account(), position);
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ impl Ready {
         address: String,
         (key, signer): (PublicKey, &dyn Signer),
     ) -> Self {
-        let signature = signer.sign(&Self::signed(chain, epoch, &address));
+        let signature = signer.sign(&Self::signing_digest(chain, epoch, &address));
         Self {
             key,
             epoch,
@@ -41,19 +41,19 @@ impl Ready {
         }
     }
 
-    fn signed(chain: &ChainId, epoch: Epoch, address: &String) -> [u8; 32] {
+    fn signing_digest(chain: &ChainId, epoch: Epoch, address: &String) -> [u8; 32] {
         blake3::derive_key("wmall 2026 ready v1", &encode(&(chain.0.0, epoch, address)))
     }
 
     pub(super) fn is_valid(&self, chain: &ChainId, now: Epoch) -> bool {
-        let is_new = now
+        let is_recent = now
             .0
             .checked_sub(self.epoch.0)
             .is_some_and(|age| age <= REMEMBERED);
-        is_new
+        is_recent
             && Zip215.check(
                 &self.key,
-                &Self::signed(chain, self.epoch, &self.address),
+                &Self::signing_digest(chain, self.epoch, &self.address),
                 &self.signature,
             )
     }
@@ -79,11 +79,11 @@ impl Support {
         Self {
             key,
             newest,
-            signature: signer.sign(&Self::signed(chain, newest)),
+            signature: signer.sign(&Self::signing_digest(chain, newest)),
         }
     }
 
-    fn signed(chain: &ChainId, newest: u16) -> [u8; 32] {
+    fn signing_digest(chain: &ChainId, newest: u16) -> [u8; 32] {
         blake3::derive_key("wmall 2026 support v1", &encode(&(chain.0.0, newest)))
     }
 
@@ -92,7 +92,7 @@ impl Support {
         self.newest >= protocol
             && Zip215.check(
                 &self.key,
-                &Self::signed(chain, self.newest),
+                &Self::signing_digest(chain, self.newest),
                 &self.signature,
             )
     }

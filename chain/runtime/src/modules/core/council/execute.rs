@@ -60,7 +60,7 @@ pub(super) fn upgrade(
     Ok(context.upgrade()?)
 }
 
-pub(super) fn change_members(
+pub(super) fn change_validators(
     keys: Vec<PublicKey>,
     joining: &[Ready],
     context: &mut Context<'_, '_>,

@@ -10,7 +10,7 @@ use wmall_ledger::{BadGenesis, Genesis, Launch, council};
 
 pub use self::action::{Act, Ready, Support};
 use self::error::Error;
-use self::execute::{change_members, upgrade};
+use self::execute::{change_validators, upgrade};
 use self::query::Query;
 use crate::modules::prelude::*;
 
@@ -89,7 +89,7 @@ impl Module for Council {
         match act {
             Act::Upgrade { protocol, support } => upgrade(protocol, &support, context),
             _ if context.sender != council() => Err(Code::NotCouncil.into()),
-            Act::Membership { keys, joining } => change_members(keys, &joining, context),
+            Act::Membership { keys, joining } => change_validators(keys, &joining, context),
             Act::Parameters(next) => context
                 .change_parameters(&next)
                 .map_err(|_| Code::OutOfBounds.into()),

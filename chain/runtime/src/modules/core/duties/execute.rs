@@ -12,11 +12,11 @@ const EQUIVOCATIONS: &str = "equivocations";
 
 /// Whether the state already records an equivocation by this validator in the epoch of the evidence.
 pub fn is_noted(state: &dyn State, evidence: &Evidence) -> Result<bool, StateError> {
-    Reader(state).has_entry(DUTIES_MODULE, EQUIVOCATIONS, &place(evidence))
+    Reader(state).has_entry(DUTIES_MODULE, EQUIVOCATIONS, &evidence_key(evidence))
 }
 
 /// Returns the table key for evidence: one entry per epoch and validator index.
-fn place(evidence: &Evidence) -> Vec<u8> {
+fn evidence_key(evidence: &Evidence) -> Vec<u8> {
     encode(&Equivocation {
         epoch: evidence.first.vote.epoch.0,
         validator: evidence.seat.0,
@@ -31,14 +31,14 @@ pub(super) fn record_evidence(bytes: &[u8], context: &mut Context<'_, '_>) -> Ou
         .verify(&context.chain, &set, &Zip215)
         .map_err(|_| Code::BadEvidence)?;
 
-    let place = place(&evidence);
+    let entry_key = evidence_key(&evidence);
     if context
-        .read::<[u8; 32]>(DUTIES_MODULE, EQUIVOCATIONS, &place)
+        .read::<[u8; 32]>(DUTIES_MODULE, EQUIVOCATIONS, &entry_key)
         .is_none()
     {
         let id = context.id.0;
-        context.write(DUTIES_MODULE, EQUIVOCATIONS, &place, &id);
-        context.emit("equivocation".into(), place);
+        context.write(DUTIES_MODULE, EQUIVOCATIONS, &entry_key, &id);
+        context.emit("equivocation".into(), entry_key);
 
         if let Some(key) = set
             .keys()

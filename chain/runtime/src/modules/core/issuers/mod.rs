@@ -14,7 +14,7 @@ use self::action::{Event, NAME};
 use self::error::Error;
 pub(crate) use self::execute::check_issuer;
 pub use self::query::AssetInfo;
-use self::query::{Query, info};
+use self::query::{Query, asset_info};
 use crate::assets::MAX_DECIMALS;
 use crate::modules::prelude::*;
 
@@ -63,8 +63,8 @@ impl Module for Issuers {
                 decimals,
                 terms,
             } => {
-                let is_name = is_text(&name, MAX_NAME);
-                if !is_name || decimals > MAX_DECIMALS || terms.cap == Some(0) {
+                let is_valid_name = is_text(&name, MAX_NAME);
+                if !is_valid_name || decimals > MAX_DECIMALS || terms.cap == Some(0) {
                     let reason = format!(
                         "an asset needs a name of 1 to {MAX_NAME} bytes without control characters, at most \
                          {MAX_DECIMALS} decimals, and a cap above 0 if it has one"
@@ -197,7 +197,7 @@ impl Module for Issuers {
                 asset,
                 terms: Some(terms),
                 ..
-            }) = info(state, id)?
+            }) = asset_info(state, id)?
             else {
                 continue;
             };

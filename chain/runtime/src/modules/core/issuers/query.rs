@@ -43,7 +43,7 @@ pub(crate) enum Response {
     Frozen(bool),
 }
 
-pub(super) fn info(state: Reader<'_>, id: AssetId) -> Result<Option<AssetInfo>, StateError> {
+pub(super) fn asset_info(state: Reader<'_>, id: AssetId) -> Result<Option<AssetInfo>, StateError> {
     let terms = state.get(&ASSET_TERMS, &id)?;
     Ok(state.asset(id)?.map(|asset| AssetInfo { id, asset, terms }))
 }
@@ -60,16 +60,16 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
-            Self::Asset(id) => Response::Asset(info(state, id)?),
+            Self::Asset(id) => Response::Asset(asset_info(state, id)?),
             Self::Symbol(symbol) => Response::Asset(
                 state
                     .get(&SYMBOLS, &symbol)?
-                    .map_or(Ok(None), |id| info(state, id))?,
+                    .map_or(Ok(None), |id| asset_info(state, id))?,
             ),
             Self::Assets { from } => {
                 let ids = (from..state.asset_count()?).take(PAGE).map(AssetId);
                 Response::Assets(
-                    ids.filter_map(|id| info(state, id).transpose())
+                    ids.filter_map(|id| asset_info(state, id).transpose())
                         .collect::<Result<_, _>>()?,
                 )
             }

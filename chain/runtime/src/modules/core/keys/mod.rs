@@ -60,7 +60,7 @@ impl KeyReplaced {
     }
 
     /// Decodes a notice, which only the `keys` and `recovery` modules may send.
-    pub(crate) fn received(caller: u16, request: &[u8]) -> Outcome<Self> {
+    pub(crate) fn from_request(caller: u16, request: &[u8]) -> Outcome<Self> {
         if [KEYS_MODULE, RECOVERY_MODULE].contains(&caller) {
             decoded(request)
         } else {

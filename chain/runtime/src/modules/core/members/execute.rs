@@ -20,12 +20,12 @@ pub(crate) fn member(context: &Context<'_, '_>, account: &AccountId) -> Outcome<
 }
 
 /// Returns a member if it is active and has the role.
-pub(crate) fn active(
+pub(crate) fn active_member(
     context: &Context<'_, '_>,
     account: &AccountId,
     role: Role,
 ) -> Outcome<Member> {
-    member(context, account).and_then(|member| member.check(role).map(|()| member))
+    member(context, account).and_then(|member| member.check_active_as(role).map(|()| member))
 }
 
 /// Returns the sender if it is an active member, of any role.
@@ -42,15 +42,15 @@ pub(crate) fn authorize(
 ) -> Outcome<Member> {
     let member = member(context, merchant)?;
     let sender = context.sender;
-    let may = sender == *merchant
+    let is_authorized = sender == *merchant
         || member
             .staff(context, &sender)
             .is_some_and(|staff| staff.right == right);
-    if may && sender != *merchant && context.is_active(Rule::Suspensions) {
+    if is_authorized && sender != *merchant && context.is_active(Rule::Suspensions) {
         member.check_not_frozen(context)?;
     }
 
-    if may {
+    if is_authorized {
         Ok(member)
     } else {
         Err(Error::NoRight.into())
@@ -58,7 +58,11 @@ pub(crate) fn authorize(
 }
 
 /// Counts `units` against the sender's daily limit, unless the sender is the merchant itself.
-pub(crate) fn spend(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+pub(crate) fn charge_daily_limit(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome {
     if context.sender == *merchant || units == 0 {
         return Ok(());
     }
@@ -73,7 +77,7 @@ pub(crate) fn spend(context: &mut Context<'_, '_>, merchant: &AccountId, units: 
 }
 
 /// Refills an account's allowance. The caller must bound how often that happens.
-pub(crate) fn refill(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
+pub(crate) fn refill_allowance(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
     call(context, MEMBERS_MODULE, &Request::Refill(account))
 }
 
@@ -90,10 +94,10 @@ fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     // A contract can be a till, although its account takes no plain transfers.
     context.check_not_reserved(account)?;
 
-    let (count, had) = context
+    let (count, had_permit) = context
         .get(&GRANTS, account)
         .unwrap_or_else(|| (0, context.get(&PERMITS, account).is_some()));
-    context.put(&GRANTS, account, &(count.saturating_add(1), had));
+    context.put(&GRANTS, account, &(count.saturating_add(1), had_permit));
     Ok(context.set_permit(account, true)?)
 }
 
@@ -177,8 +181,9 @@ fn migrate_freezes(context: &mut Context<'_, '_>, from: u32) -> Outcome {
         context.schedule_system(context.time, encode(&Migration::Freezes { from }));
     }
 
-    page.iter()
-        .try_for_each(|(_, account)| freezes::adopt(context, &member(context, account)?))
+    page.iter().try_for_each(|(_, account)| {
+        freezes::migrate_suspension(context, &member(context, account)?)
+    })
 }
 
 pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units: u32) -> Outcome {
@@ -189,7 +194,7 @@ pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units:
 
     let granted = context.grant_allowance(account, units.into())?;
     let (mut day, mut used) = context.get(&SPONSORED, &sponsor).unwrap_or_default();
-    if !count_today(
+    if !try_add_to_daily_total(
         &mut day,
         &mut used,
         context.time.0,
@@ -280,7 +285,7 @@ pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcom
 
 /// Returns the suspended and revoked members. Only the first 4,096 members are searched, so that
 /// one transaction can read them.
-pub(crate) fn inactive(context: &Context<'_, '_>) -> Vec<AccountId> {
+pub(crate) fn inactive_members(context: &Context<'_, '_>) -> Vec<AccountId> {
     let count = context.get(&LAST_ID, &()).unwrap_or(0).min(4096);
     let accounts = context
         .scan(&ROSTER, 0..=count.into(), count as usize)
@@ -371,7 +376,7 @@ pub(super) fn delegate(
     right: Right,
     daily_limit: u64,
 ) -> Outcome {
-    let merchant = active(context, &context.sender, Role::Merchant)?;
+    let merchant = active_member(context, &context.sender, Role::Merchant)?;
     require(
         context,
         account != merchant.account,

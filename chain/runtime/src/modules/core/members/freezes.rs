@@ -63,7 +63,7 @@ pub(super) fn status(context: &Context<'_, '_>, account: &AccountId, has_left: b
 
 /// Converts a protocol 4 suspension into a freeze. Under protocol 4, replacing the key cleared the
 /// ledger's flag.
-pub(super) fn adopt(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
+pub(super) fn migrate_suspension(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let is_locked_out = context.is_suspended(&member.account);
     if is_locked_out || member.status == Status::Suspended {
         // The start of the suspension is unknown, so no earlier signature of the locked key counts.

@@ -15,7 +15,8 @@ use self::action::{Event, NAME};
 pub(crate) use self::error::Error;
 use self::execute::{Request, admit, delegate, dismiss, set_status};
 pub(crate) use self::execute::{
-    active, active_sender, authorize, inactive, is_frozen, is_suspended, member, refill, spend,
+    active_member, active_sender, authorize, charge_daily_limit, inactive_members, is_frozen,
+    is_suspended, member, refill_allowance,
 };
 use self::query::Query;
 pub use self::query::{Offices, offices};
@@ -111,7 +112,7 @@ impl Module for Members {
         let mut staff = merchant
             .staff(context, &context.sender)
             .ok_or(Error::NoRight)?;
-        if !count_today(
+        if !try_add_to_daily_total(
             &mut staff.day,
             &mut staff.used,
             context.time.0,

@@ -92,7 +92,7 @@ pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateE
     };
     let governs = member
         .as_ref()
-        .is_some_and(|member| member.check(Role::Arbiter).is_ok())
+        .is_some_and(|member| member.check_active_as(Role::Arbiter).is_ok())
         || state.account(&council())?.is_some_and(has_key)
             && state.get(&HANDED_OVER, &())?.is_none();
 
@@ -173,13 +173,13 @@ impl ModuleQuery for Query {
                 account,
                 author,
                 key,
-            } => Response::Signs(has_signed(state, account, author, key, u64::MAX)?),
+            } => Response::Signs(could_sign_at(state, account, author, key, u64::MAX)?),
             Self::Signed {
                 account,
                 author,
                 key,
                 at_ms,
-            } => Response::Signs(has_signed(state, account, author, key, at_ms)?),
+            } => Response::Signs(could_sign_at(state, account, author, key, at_ms)?),
             Self::Predecessors => {
                 let all = state
                     .get(&wmall_ledger::PREDECESSORS, &())?
@@ -216,18 +216,18 @@ fn freeze_at(state: Reader<'_>, account: &AccountId, at_ms: u64) -> Read<Option<
     let is_frozen = state
         .get(&SUSPENDED, &())?
         .is_some_and(|all| all.contains(account));
-    let of_protocol_4 = Freeze {
+    let legacy_freeze = Freeze {
         since_ms: 0,
         claims: None,
         has_new_key: false,
     };
-    let freeze = state.get(&FREEZES, account)?.unwrap_or(of_protocol_4);
+    let freeze = state.get(&FREEZES, account)?.unwrap_or(legacy_freeze);
     Ok((is_frozen && freeze.since_ms <= at_ms).then_some(freeze))
 }
 
 /// Whether `key` could sign for `account` at `at_ms`, as a key of `author`, who is the account
 /// itself or on its staff.
-fn has_signed(
+fn could_sign_at(
     state: Reader<'_>,
     account: AccountId,
     author: AccountId,

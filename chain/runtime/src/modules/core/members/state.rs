@@ -100,7 +100,7 @@ pub struct Member {
 
 impl Member {
     /// Fails unless the member is active and has the role.
-    pub(crate) fn check(&self, role: Role) -> Outcome {
+    pub(crate) fn check_active_as(&self, role: Role) -> Outcome {
         match self.status {
             _ if !self.roles.contains(&role) => Err(Error::WrongRole.into()),
             Status::Active => Ok(()),

@@ -79,7 +79,7 @@ impl Act {
 
     /// Returns the hash that a retry must match.
     pub fn content(&self) -> [u8; 32] {
-        content_of(self)
+        content_hash(self)
     }
 
     /// Decodes a body if it is an action of this module.
@@ -89,7 +89,7 @@ impl Act {
 }
 
 /// Hashes the content of an action, so that a retry can be told from a reused reference.
-pub(crate) fn content_of(value: &impl Encode) -> [u8; 32] {
+pub(crate) fn content_hash(value: &impl Encode) -> [u8; 32] {
     blake3::derive_key("wmall 2026 reference v1", &encode(value))
 }
 

@@ -2,7 +2,7 @@
 
 use wmall_ledger::HoldTerms;
 
-use super::action::{Act, Event, NAME, content_of};
+use super::action::{Act, Event, NAME, content_hash};
 use super::error::Error;
 use super::parameters::MAX_HOLD_DAYS;
 use super::state::{MAX_REFERENCE, REFERENCE_RULE, REFERENCES, Referenced};
@@ -145,7 +145,7 @@ pub(super) fn use_reference(
 
 /// Runs another module's action once per reference of the sender. A retry must have the same `content`. Without a
 /// reference, the action runs every time.
-pub(crate) fn once(
+pub(crate) fn once_per_reference(
     context: &mut Context<'_, '_>,
     reference: &str,
     content: &Body,
@@ -159,6 +159,10 @@ pub(crate) fn once(
     let is_new = context
         .get(&REFERENCES, &(context.sender, reference.into()))
         .is_none();
-    call(context, PAYMENTS_MODULE, &(reference, content_of(content)))?;
+    call(
+        context,
+        PAYMENTS_MODULE,
+        &(reference, content_hash(content)),
+    )?;
     if is_new { action(context) } else { Ok(()) }
 }

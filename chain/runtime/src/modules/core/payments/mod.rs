@@ -13,11 +13,11 @@ mod state;
 
 use wmall_ledger::{HOLDS, Hold};
 
-pub(crate) use self::action::content_of;
+pub(crate) use self::action::content_hash;
 pub use self::action::{Act, Note};
 use self::action::{Event, NAME};
 use self::error::Error;
-pub(crate) use self::execute::once;
+pub(crate) use self::execute::once_per_reference;
 use self::execute::{apply, use_reference};
 pub use self::query::OpenHold;
 use self::query::Query;

@@ -2,12 +2,12 @@
 
 use super::Act;
 use super::Payments;
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use wmall_ledger::{HOLDS, held};
 
 impl Positions for Payments {
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let mut holds = listing.scan_all(&HOLDS)?;
         holds.retain(|(_, hold)| hold.module == PAYMENTS_MODULE);
 

@@ -45,14 +45,14 @@ fn save(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protect
 }
 
 /// Cancels all requests, and returns how many there were.
-pub(super) fn clear(context: &mut Context<'_, '_>, account: &AccountId) -> usize {
+pub(super) fn clear_requests(context: &mut Context<'_, '_>, account: &AccountId) -> usize {
     let mut protection = load(context, account);
     let count = std::mem::take(&mut protection.requests).len();
     save(context, account, &protection);
     count
 }
 
-pub(super) fn replace(
+pub(super) fn replace_key(
     context: &mut Context<'_, '_>,
     key: PublicKey,
     notice: &KeyReplaced,
@@ -60,7 +60,7 @@ pub(super) fn replace(
     context
         .replace_key(&notice.account, key)
         .map_err(|_| Code::BadKeys)?;
-    clear(context, &notice.account);
+    clear_requests(context, &notice.account);
     notice.announce(context)
 }
 
@@ -72,12 +72,12 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
         delay_s,
     } = &guardians;
 
-    let are_others = BTreeSet::from_iter(accounts).len() == accounts.len()
+    let are_distinct_third_parties = BTreeSet::from_iter(accounts).len() == accounts.len()
         && !accounts.contains(&owner)
         && !accounts.contains(&council());
     require(
         context,
-        are_others && accounts.len() <= MAX_GUARDIANS,
+        are_distinct_third_parties && accounts.len() <= MAX_GUARDIANS,
         "guardians are up to 8 different accounts, other than the owner and the council",
     )?;
 
@@ -107,7 +107,7 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
 
 /// Records the sender's request for a new key, in place of its earlier request. The delay starts at
 /// once for the council, and for guardians once enough of them name the same key.
-pub(super) fn request(
+pub(super) fn request_key(
     context: &mut Context<'_, '_>,
     account: &AccountId,
     key: PublicKey,
@@ -140,7 +140,7 @@ pub(super) fn request(
     requests.push(KeyRequest {
         by,
         key,
-        due_ms: (by == council()).then(|| after(context, &DELAY)),
+        due_ms: (by == council()).then(|| deadline_after(context, &DELAY)),
     });
 
     // A guardian that changes its mind can take a key below the threshold again.
@@ -165,7 +165,7 @@ pub(super) fn request(
 }
 
 /// Carries out the request that is due.
-pub(super) fn finish(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
+pub(super) fn apply_due_request(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
     let mut protection = load(context, &account);
 
     // Whoever stole a suspended member's key may have chosen its guardians.
@@ -182,7 +182,7 @@ pub(super) fn finish(context: &mut Context<'_, '_>, account: AccountId) -> Outco
         .iter()
         .find(|request| request.due_ms.is_some_and(|at_ms| at_ms <= context.time.0));
     due.map_or(Ok(()), |request| {
-        replace(
+        replace_key(
             context,
             request.key,
             &KeyReplaced {
@@ -209,6 +209,6 @@ fn has_joined(context: &Context<'_, '_>, account: &AccountId) -> Outcome<bool> {
 }
 
 /// Removes the guardians when the owner retires a key, because whoever copied that key may have named them.
-pub(super) fn forget(context: &mut Context<'_, '_>, account: &AccountId) {
+pub(super) fn remove_guardians(context: &mut Context<'_, '_>, account: &AccountId) {
     save(context, account, &Protection::default());
 }

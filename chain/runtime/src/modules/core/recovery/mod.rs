@@ -34,8 +34,8 @@ impl Module for Recovery {
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         let account = context.sender;
         match act {
-            Act::Recover { account, key } => execute::request(context, &account, key),
-            Act::Object if execute::clear(context, &account) == 0 => {
+            Act::Recover { account, key } => execute::request_key(context, &account, key),
+            Act::Object if execute::clear_requests(context, &account) == 0 => {
                 Err(Error::NoKeyRequest.into())
             }
             Act::Object => Ok(()),
@@ -52,7 +52,7 @@ impl Module for Recovery {
                 key,
                 reader_key,
                 address_key,
-            } => execute::replace(
+            } => execute::replace_key(
                 context,
                 key,
                 &KeyReplaced {
@@ -61,17 +61,20 @@ impl Module for Recovery {
                     address_key: Some(address_key),
                 },
             )
-            .map(|()| execute::forget(context, &account)),
+            .map(|()| execute::remove_guardians(context, &account)),
             Act::SetGuardians(guardians) => execute::set_guardians(context, guardians),
         }
     }
 
     fn run_due(account: AccountId, context: &mut Context<'_, '_>) -> Outcome {
-        execute::finish(context, account)
+        execute::apply_due_request(context, account)
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        execute::forget(context, &KeyReplaced::received(caller, request)?.account);
+        execute::remove_guardians(
+            context,
+            &KeyReplaced::from_request(caller, request)?.account,
+        );
         Ok(())
     }
 }

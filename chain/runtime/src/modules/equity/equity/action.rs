@@ -74,7 +74,7 @@ pub(crate) enum Due {
 
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
-        let with = |sentence: Description, committee: &Committee| {
+        let with_committee = |sentence: Description, committee: &Committee| {
             sentence
                 .note("committee", Part::keys(&committee.keys))
                 .note("threshold", committee.threshold)
@@ -85,7 +85,7 @@ impl Action for Act {
                 symbol,
                 beneficiaries: to,
                 committee,
-            } => with(
+            } => with_committee(
                 say!("[Create|Created] WMALL with the symbol {symbol}", symbol),
                 committee,
             )
@@ -105,7 +105,7 @@ impl Action for Act {
                 )
             }
             Self::SetCommittee(committee) => {
-                with(say!("Set the foundation's committee"), committee)
+                with_committee(say!("Set the foundation's committee"), committee)
             }
         }
     }

@@ -38,12 +38,12 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
         },
     )?;
 
-    let of_ledger = [fee_pot(), held(), crate::assets::scheduled()];
+    let ledger_accounts = [fee_pot(), held(), crate::assets::scheduled_account()];
     context.open_stream(
         asset,
         &[
             &module_accounts().map(|(account, _)| account)[..],
-            &of_ledger,
+            &ledger_accounts,
         ]
         .concat(),
     )?;
@@ -124,10 +124,10 @@ pub(super) fn release(context: &mut Context<'_, '_>, month: u32) -> Outcome {
 }
 
 pub(super) fn schedule_split(context: &mut Context<'_, '_>) {
-    context.schedule_system(Time(after(context, &PERIOD)), encode(&Due::Split));
+    context.schedule_system(Time(deadline_after(context, &PERIOD)), encode(&Due::Split));
 }
 
-pub(super) fn list(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn declare_listing(context: &mut Context<'_, '_>) -> Outcome {
     ensure(context.get(&LISTED, &()).is_none(), Error::AlreadyListed)?;
 
     let now_ms = context.time.0;

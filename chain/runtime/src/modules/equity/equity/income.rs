@@ -4,7 +4,7 @@ use super::error::Error;
 use super::parameters::{BUYBACK_SHARE, DIVIDEND, PERIOD};
 use crate::modules::prelude::*;
 use crate::point::{POINT, point};
-use crate::wmall::{BUYBACK, DIVIDENDS, INCOME, Request, listed, treasury};
+use crate::wmall::{BUYBACK, DIVIDENDS, INCOME, Request, listed_wmall, treasury};
 
 /// The running totals of the income splits.
 pub const INCOME_TOTALS: Table<(), Income> = Table::new(EQUITY_MODULE, "income");
@@ -29,7 +29,7 @@ pub struct Income {
 }
 
 /// Returns the parts of `units` of income that go to the dividends, the buyback and the treasury.
-pub(crate) fn parts(context: &Context<'_, '_>, units: u64) -> [u64; 3] {
+pub(crate) fn income_shares(context: &Context<'_, '_>, units: u64) -> [u64; 3] {
     let dividends = share(context, units, &DIVIDEND);
     let rest = units.saturating_sub(dividends);
     let buyback = share(context, units, &BUYBACK_SHARE).min(rest);
@@ -42,16 +42,17 @@ pub(super) fn split(context: &mut Context<'_, '_>) -> Outcome {
         return Ok(());
     };
 
-    let [dividends, buyback, rest] = parts(context, context.holding(&income, point).balance);
-    let of_buyback = pot(MARKET_MODULE, BUYBACK);
+    let [dividends, buyback, rest] =
+        income_shares(context, context.holding(&income, point).balance);
+    let buyback_account = pot(MARKET_MODULE, BUYBACK);
     for (to, units) in [
         (pot(EQUITY_MODULE, DIVIDENDS), dividends),
-        (of_buyback, buyback),
+        (buyback_account, buyback),
         (treasury(), rest),
     ] {
         pay(context, &income, &to, point, units)?;
     }
-    context.fund_stream(dividends, Time(after(context, &PERIOD)))?;
+    context.fund_stream(dividends, Time(deadline_after(context, &PERIOD)))?;
 
     let mut totals = context.get(&INCOME_TOTALS, &()).unwrap_or_default();
     totals.dividends = totals.dividends.saturating_add(dividends);
@@ -59,14 +60,14 @@ pub(super) fn split(context: &mut Context<'_, '_>) -> Outcome {
     totals.treasury = totals.treasury.saturating_add(rest);
     context.put(&INCOME_TOTALS, &(), &totals);
 
-    if context.holding(&of_buyback, point).balance == 0 {
+    if context.holding(&buyback_account, point).balance == 0 {
         return Ok(());
     }
     Request::BuyBack.send(context, MARKET_MODULE)
 }
 
 pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
-    listed(context)?;
+    listed_wmall(context)?;
     let holder = context.sender;
     let dividends = context.pot(DIVIDENDS);
     let units = context.take_accrued(&holder)?;

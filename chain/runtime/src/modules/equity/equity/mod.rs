@@ -15,8 +15,8 @@ use wmall_ledger::council;
 use self::action::Due;
 pub use self::action::{Act, Beneficiaries, Committee};
 pub(crate) use self::error::Error;
-use self::execute::{create, list, release, schedule_split, set_committee, spend};
-pub(crate) use self::income::parts;
+use self::execute::{create, declare_listing, release, schedule_split, set_committee, spend};
+pub(crate) use self::income::income_shares;
 pub use self::income::{INCOME_TOTALS, Income};
 pub use self::query::Overview;
 use self::query::{Query, overview};
@@ -55,7 +55,7 @@ impl Module for Equity {
             } => create(context, symbol, &beneficiaries)
                 .and_then(|()| set_committee(context, committee)),
             _ if context.get(&WMALL, &()).is_none() => Err(Error::NoWmall.into()),
-            Act::List => list(context),
+            Act::List => declare_listing(context),
             Act::Spend { units: 0, .. } => require(context, false, AMOUNT_RULE),
             Act::Spend { asset, to, units } => {
                 if context.is_active(Rule::ModuleAccounts) {

@@ -2,7 +2,7 @@
 
 use super::Equity;
 use super::{Act, GRANTS};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::wmall::{DIVIDENDS, INCOME, TREASURY, UNRELEASED, WMALL};
@@ -15,7 +15,7 @@ impl Positions for Equity {
         ModuleAccount::open(TREASURY, "the treasury"),
     ];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
         let Some(wmall) = state.get(&WMALL, &())? else {
             return Ok(());

@@ -46,12 +46,12 @@ impl Node {
     ) -> Self {
         Self {
             key,
-            signature: signer.sign(&Self::message(chain, member, &address)),
+            signature: signer.sign(&Self::signing_digest(chain, member, &address)),
             address,
         }
     }
 
-    fn message(chain: &ChainId, member: &AccountId, address: &str) -> [u8; 32] {
+    fn signing_digest(chain: &ChainId, member: &AccountId, address: &str) -> [u8; 32] {
         blake3::derive_key("wmall 2026 node v1", &encode(&(chain.0.0, member, address)))
     }
 }
@@ -110,7 +110,7 @@ fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
     let known = context.get(&NODES, &node.key);
     let is_free = known.is_none_or(|owner| owner.member == member)
         && context.get(&OFFENDERS, &node.key).is_none();
-    let message = Node::message(&context.chain, &member, &node.address);
+    let message = Node::signing_digest(&context.chain, &member, &node.address);
     if !(is_free && is_address(&node.address) && Zip215.check(&node.key, &message, &node.signature))
     {
         return Err(Error::BadNode.into());
@@ -129,7 +129,7 @@ fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
 }
 
 pub(super) fn follow(context: &mut Context<'_, '_>, node: &Node) -> Outcome {
-    let member = members::active(context, &context.sender, Role::Merchant)?.account;
+    let member = members::active_member(context, &context.sender, Role::Merchant)?.account;
     if candidates(context)
         .iter()
         .any(|candidate| candidate.member == member)
@@ -158,7 +158,7 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> 
 
     register(context, &node, stake)?;
     let locked = Lock::of(context, &member).locked;
-    locks::set(context, locked.max(stake))?;
+    locks::set_locked(context, locked.max(stake))?;
 
     let candidate = Candidate {
         member,
@@ -168,7 +168,7 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> 
         is_retiring: false,
     };
     let count = all.len();
-    let mut has_moved = false;
+    let mut is_seat_key_replaced = false;
     match all.iter_mut().find(|known| known.member == member) {
         Some(known) if known.key != node.key && is_seated(&context.seats(), &known.key) => {
             if !context.is_active(Rule::SeatKeyReplacement)
@@ -177,7 +177,7 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> 
                 return Err(Error::AlreadyCandidate.into());
             }
             *known = candidate;
-            has_moved = true;
+            is_seat_key_replaced = true;
         }
         Some(known) => *known = candidate,
         None if count >= MAX_CANDIDATES => return Err(Error::TooManyCandidates.into()),
@@ -185,17 +185,17 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> 
     }
 
     context.put(&CANDIDATES, &(), &all);
-    Ok(has_moved)
+    Ok(is_seat_key_replaced)
 }
 
 pub(super) fn retire(
     context: &mut Context<'_, '_>,
-    is_meant: impl Fn(&Candidate) -> bool,
+    is_target: impl Fn(&Candidate) -> bool,
 ) -> Outcome {
     let mut all = candidates(context);
     let seats = context.seats();
     all.iter_mut()
-        .find(|candidate| is_meant(candidate))
+        .find(|candidate| is_target(candidate))
         .ok_or(Error::NotCandidate)?
         .is_retiring = true;
     save_without_retired(context, &seats, all);

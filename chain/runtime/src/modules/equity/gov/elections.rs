@@ -20,11 +20,11 @@ pub const RANKING: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "ranking")
 const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> =
     Table::new(GOV_MODULE, "election-ballots");
 /// The weight of the ballots in the open election. Like the tables below, it needs protocol 4.
-const CAST: Table<(), u64> = Table::new(GOV_MODULE, "election-turnout");
+const CAST_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "election-turnout");
 /// The number of seats that the open election fills, if it is a by-election.
 const VACANCIES: Table<(), u8> = Table::new(GOV_MODULE, "vacancies");
 /// The number of seats of the term, including vacant ones.
-pub(super) const SIZE: Table<(), u8> = Table::new(GOV_MODULE, "size");
+pub(super) const TERM_SEATS: Table<(), u8> = Table::new(GOV_MODULE, "size");
 
 /// An election.
 #[derive(
@@ -49,8 +49,8 @@ pub(super) fn open(context: &mut Context<'_, '_>) {
         .map_or(0, |last| last.number)
         .saturating_add(1);
     let from_ms = context.time.0;
-    let until_ms = after(context, &BALLOT);
-    let next_ms = after(context, &TERM).max(until_ms);
+    let until_ms = deadline_after(context, &BALLOT);
+    let next_ms = deadline_after(context, &TERM).max(until_ms);
 
     context.put(
         &ELECTION,
@@ -91,7 +91,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
         .into_iter()
         .filter(|candidate| !candidate.is_retiring);
     let mut votes = BTreeMap::from_iter(standing.map(|candidate| (candidate.member, 0u64)));
-    let (voter, weight) = locks::weigh(context, election.from_ms)?;
+    let (voter, weight) = locks::voter_and_weight(context, election.from_ms)?;
     let earlier = context
         .get(&BALLOTS, &voter)
         .filter(|(number, ..)| *number == election.number);
@@ -116,10 +116,10 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
 
     if context.is_active(Rule::Turnout) {
         context.put(
-            &CAST,
+            &CAST_WEIGHT,
             &(),
             &context
-                .get(&CAST, &())
+                .get(&CAST_WEIGHT, &())
                 .unwrap_or(0)
                 .saturating_sub(earlier_weight)
                 .saturating_add(weight),
@@ -138,12 +138,12 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
     let mut vacancies = None;
 
     if context.is_active(Rule::Turnout) {
-        // If the election was open during the upgrade, `CAST` misses the earlier ballots. The
+        // If the election was open during the upgrade, `CAST_WEIGHT` misses the earlier ballots. The
         // highest vote total is then a lower bound on the turnout.
         let cast = votes
             .values()
             .copied()
-            .chain(context.get(&CAST, &()))
+            .chain(context.get(&CAST_WEIGHT, &()))
             .max()
             .unwrap_or(0);
         // Each read of a parameter costs work, so the reads of protocol 4 must stay as they are.
@@ -162,7 +162,7 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
         votes.retain(|_, own| has_turnout && *own >= portion(cast, support_bps(), BPS));
 
         vacancies = context.get(&VACANCIES, &());
-        context.delete(&CAST, &());
+        context.delete(&CAST_WEIGHT, &());
         context.delete(&VACANCIES, &());
     }
 
@@ -202,7 +202,7 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
         ranking = [elected, ranking].concat();
     } else if context.is_active(Rule::ByElections) && !ranking.is_empty() {
         context.put(
-            &SIZE,
+            &TERM_SEATS,
             &(),
             &(ranking.len().max(context.seats().keys.len()) as u8),
         );
@@ -225,10 +225,10 @@ pub(super) fn disqualify(context: &mut Context<'_, '_>, member: &AccountId) {
 /// Opens an election for vacant seats, unless it would overlap with another one.
 pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) {
     let from_ms = context.time.0;
-    let until_ms = after(context, &BALLOT);
+    let until_ms = deadline_after(context, &BALLOT);
     let is_over = |last: &Election| {
         last.until_ms < from_ms
-            && context.get(&CAST, &()).is_none()
+            && context.get(&CAST_WEIGHT, &()).is_none()
             && context.get(&VACANCIES, &()).is_none()
     };
     let Some(last) = context

@@ -4,10 +4,10 @@ use super::candidates::{self, Candidate};
 use super::error::Error;
 use super::{elections, locks};
 use crate::modules::prelude::*;
-use crate::wmall::{HANDED_OVER, is_handed_over, listed};
+use crate::wmall::{HANDED_OVER, is_handed_over, listed_wmall};
 
 pub(super) fn hand_over(context: &mut Context<'_, '_>) -> Outcome {
-    listed(context)?;
+    listed_wmall(context)?;
     let has_powers = !is_handed_over(context);
     require(
         context,
@@ -22,11 +22,14 @@ pub(super) fn hand_over(context: &mut Context<'_, '_>) -> Outcome {
 }
 
 pub(super) fn lock(context: &mut Context<'_, '_>, units: u64) -> Outcome {
-    let is_bound =
+    let would_unlock_stake =
         |candidate: &Candidate| candidate.member == context.sender && units < candidate.stake;
-    if candidates::candidates(context).iter().any(is_bound) {
+    if candidates::candidates(context)
+        .iter()
+        .any(would_unlock_stake)
+    {
         Err(Error::StakeLocked.into())
     } else {
-        locks::set(context, units)
+        locks::set_locked(context, units)
     }
 }

@@ -8,7 +8,7 @@ use super::error::Error;
 use super::parameters::{MAX_WEIGHT, MIN_SUPPORT, TURNOUT, UNLOCK};
 use crate::members::{self, active_sender};
 use crate::modules::prelude::*;
-use crate::wmall::{LOCKS, ONE_WMALL, listed};
+use crate::wmall::{LOCKS, ONE_WMALL, listed_wmall};
 
 /// Each member's locked WMALL.
 pub const LOCKED: Table<AccountId, Lock> = Table::new(GOV_MODULE, "locks");
@@ -93,7 +93,7 @@ fn capped_weight(locked: u64, max_weight: u64) -> u64 {
 /// Returns the part of the total weight that is due to members who cannot vote.
 fn inactive_weight(context: &Context<'_, '_>) -> u64 {
     let mut voters = std::collections::BTreeMap::new();
-    for member in members::inactive(context) {
+    for member in members::inactive_members(context) {
         let lock = Lock::of(context, &member);
         if lock.locked > 0 {
             let voter = voters
@@ -110,7 +110,11 @@ fn inactive_weight(context: &Context<'_, '_>) -> u64 {
 }
 
 /// Changes a voter, and computes its weight again.
-fn update(context: &mut Context<'_, '_>, id: &AccountId, change: impl FnOnce(&mut Voter)) -> Voter {
+fn update_voter(
+    context: &mut Context<'_, '_>,
+    id: &AccountId,
+    change: impl FnOnce(&mut Voter),
+) -> Voter {
     let mut voter = context.get(&VOTERS, id).unwrap_or_default();
     let others = context
         .get(&TOTAL_WEIGHT, &())
@@ -142,7 +146,7 @@ impl Lock {
     fn save(&self, context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
         let before = Self::of(context, member);
         let pot = context.pot(LOCKS);
-        update(context, &before.voter(member), |voter| {
+        update_voter(context, &before.voter(member), |voter| {
             voter.locked = voter.locked.saturating_sub(before.locked)
         });
 
@@ -151,7 +155,7 @@ impl Lock {
         } else {
             0
         };
-        update(context, &self.voter(member), |voter| {
+        update_voter(context, &self.voter(member), |voter| {
             voter.locked = voter.locked.saturating_add(self.locked);
             voter.regrouped_ms = voter.regrouped_ms.max(regrouped_ms);
         });
@@ -162,10 +166,13 @@ impl Lock {
 }
 
 /// Returns the sender's voter, and its weight in a vote that was opened at `opened_ms`.
-pub(super) fn weigh(context: &mut Context<'_, '_>, opened_ms: u64) -> Outcome<(AccountId, u64)> {
+pub(super) fn voter_and_weight(
+    context: &mut Context<'_, '_>,
+    opened_ms: u64,
+) -> Outcome<(AccountId, u64)> {
     let member = active_sender(context)?.account;
     let id = Lock::of(context, &member).voter(&member);
-    let voter = update(context, &id, |_| {});
+    let voter = update_voter(context, &id, |_| {});
     let weight = VoteRules::stored(context, opened_ms).map_or(voter.weight, |rules| {
         capped_weight(voter.locked, rules.max_weight)
     });
@@ -193,16 +200,17 @@ pub(super) fn open_vote(context: &mut Context<'_, '_>, until_ms: u64) {
 }
 
 /// Locks or unlocks the sender's WMALL, so that `units` are locked.
-pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
-    let asset = listed(context)?;
+pub(super) fn set_locked(context: &mut Context<'_, '_>, units: u64) -> Outcome {
+    let asset = listed_wmall(context)?;
     let member = context.sender;
     let pot = context.pot(LOCKS);
     let mut lock = Lock::of(context, &member);
 
     if let Some(less @ 1..) = lock.locked.checked_sub(units) {
-        let mut at_ms = after(context, &UNLOCK).max(context.get(&VOTES_UNTIL, &()).unwrap_or(0));
+        let mut at_ms =
+            deadline_after(context, &UNLOCK).max(context.get(&VOTES_UNTIL, &()).unwrap_or(0));
         if context.is_active(Rule::SeparateUnlocks) {
-            let mut all = waiting(context, &member, &lock);
+            let mut all = pending_unlocks(context, &member, &lock);
             require(
                 context,
                 all.len() < MAX_UNLOCKS,
@@ -243,7 +251,7 @@ pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outc
     let mut unlocking = 0;
 
     if context.is_active(Rule::SeparateUnlocks) {
-        let later = waiting(context, member, &lock);
+        let later = pending_unlocks(context, member, &lock);
         unlocking = sum(later.iter().map(|(_, units)| *units)).min(lock.unlocking.into()) as u64;
         if later.is_empty() {
             context.delete(&UNLOCKS, member)
@@ -258,7 +266,7 @@ pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outc
         context,
         &pot,
         member,
-        listed(context)?,
+        listed_wmall(context)?,
         lock.unlocking.saturating_sub(unlocking),
     )?;
     Lock { unlocking, ..lock }.save(context, member)
@@ -268,12 +276,16 @@ pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outc
 pub(super) fn slash(context: &mut Context<'_, '_>, member: &AccountId, units: u64) -> Outcome {
     let lock = Lock::of(context, member);
     let pot = context.pot(LOCKS);
-    let of_locked = units.min(lock.locked);
-    let of_unlocking = units.saturating_sub(of_locked).min(lock.unlocking);
-    context.burn(&pot, listed(context)?, add(of_locked, of_unlocking)?)?;
+    let from_locked = units.min(lock.locked);
+    let from_unlocking = units.saturating_sub(from_locked).min(lock.unlocking);
+    context.burn(
+        &pot,
+        listed_wmall(context)?,
+        add(from_locked, from_unlocking)?,
+    )?;
 
-    let locked = lock.locked.saturating_sub(of_locked);
-    let unlocking = lock.unlocking.saturating_sub(of_unlocking);
+    let locked = lock.locked.saturating_sub(from_locked);
+    let unlocking = lock.unlocking.saturating_sub(from_unlocking);
     Lock {
         locked,
         unlocking,
@@ -287,7 +299,7 @@ pub(super) fn set_group(
     member: &AccountId,
     group: String,
 ) -> Outcome {
-    listed(context)?;
+    listed_wmall(context)?;
     members::member(context, member)?;
     require(
         context,
@@ -311,7 +323,7 @@ pub(super) fn active_weight(context: &Context<'_, '_>) -> u64 {
 }
 
 /// Returns the unlocks that are not due yet. Those from before protocol 4 share one date.
-fn waiting(context: &Context<'_, '_>, member: &AccountId, lock: &Lock) -> Vec<(u64, u64)> {
+fn pending_unlocks(context: &Context<'_, '_>, member: &AccountId, lock: &Lock) -> Vec<(u64, u64)> {
     let mut all = context
         .get(&UNLOCKS, member)
         .unwrap_or(vec![(lock.unlock_ms, lock.unlocking)]);

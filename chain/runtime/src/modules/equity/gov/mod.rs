@@ -81,8 +81,8 @@ impl Module for Gov {
             _ if !is_handed_over(context) => Err(Error::NoAssociation.into()),
             Act::Cancel { proposal } => proposals::cancel(context, proposal),
             Act::Stand(node) => {
-                let has_moved = candidates::stand(context, node)?;
-                if has_moved {
+                let is_seat_key_replaced = candidates::stand(context, node)?;
+                if is_seat_key_replaced {
                     elections::keep_seat(context, sender);
                 }
                 Ok(())
@@ -122,7 +122,9 @@ impl Module for Gov {
             Due::CloseElection => elections::close(context),
             Due::Tally(id) => proposals::tally(context, id)?,
             Due::Enact(id) => proposals::enact(context, id)?,
-            Due::Review { proposal, due_ms } => proposals::review(context, proposal, due_ms)?,
+            Due::Review { proposal, due_ms } => {
+                proposals::check_enacted(context, proposal, due_ms)?
+            }
         }
         Ok(())
     }
@@ -149,7 +151,11 @@ impl Module for Gov {
         // A successor's genesis decides how many seats it has.
         launch.run(GOV_MODULE, |context| {
             if context.is_active(Rule::ByElections) && is_handed_over(context) {
-                context.put(&elections::SIZE, &(), &(context.seats().keys.len() as u8));
+                context.put(
+                    &elections::TERM_SEATS,
+                    &(),
+                    &(context.seats().keys.len() as u8),
+                );
             }
             Ok(())
         })

@@ -19,7 +19,7 @@ pub const POLLS: Table<Position, Poll> = Table::new(GOV_MODULE, "polls");
 /// The weight and the text of each ballot, by proposal and order of arrival.
 const BALLOTS: Table<Position, (u64, String)> = Table::new(GOV_MODULE, "poll-ballots");
 /// The index of each voter's ballot in `BALLOTS`, by proposal and voter.
-const PLACES: Table<(u64, AccountId), u32> = Table::new(GOV_MODULE, "poll-places");
+const BALLOT_INDEXES: Table<(u64, AccountId), u32> = Table::new(GOV_MODULE, "poll-places");
 
 /// A choice among options. The proposal passes if the first option wins.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -109,14 +109,14 @@ impl Poll {
         )?;
 
         let place = context
-            .get(&PLACES, &(proposal, voter))
+            .get(&BALLOT_INDEXES, &(proposal, voter))
             .unwrap_or(self.ballots);
         let at = ballot_position(proposal, place);
         let earlier = context.get(&BALLOTS, &at).map_or(0, |(weight, _)| weight);
         self.ballots = self.ballots.max(place.saturating_add(1));
         self.turnout = add(self.turnout.saturating_sub(earlier), weight)?;
 
-        context.put(&PLACES, &(proposal, voter), &place);
+        context.put(&BALLOT_INDEXES, &(proposal, voter), &place);
         context.put(&BALLOTS, &at, &(weight, ballot));
         context.put(&POLLS, &Position(proposal.into()), &self);
         Ok(())

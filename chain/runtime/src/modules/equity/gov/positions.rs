@@ -2,7 +2,7 @@
 
 use super::Gov;
 use super::{Act, CANDIDATES, LOCKED, PROPOSALS, Stage};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::wmall::{LOCKS, PROPOSAL_DEPOSITS, WMALL};
 
@@ -12,7 +12,7 @@ impl Positions for Gov {
         ModuleAccount::booked(PROPOSAL_DEPOSITS, "the deposits of proposals"),
     ];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
         let Some(wmall) = state.get(&WMALL, &())? else {
             return Ok(());

@@ -13,7 +13,7 @@ use crate::framework::module::Decree;
 use crate::framework::registry::action;
 use crate::members::active_sender;
 use crate::modules::prelude::*;
-use crate::wmall::{PROPOSAL_DEPOSITS, listed, treasury};
+use crate::wmall::{PROPOSAL_DEPOSITS, listed_wmall, treasury};
 
 /// Maximum length of a proposal's title in bytes.
 pub const MAX_TITLE: usize = 128;
@@ -32,7 +32,7 @@ pub const PROPOSALS: Table<Position, Proposal> = Table::new(GOV_MODULE, "proposa
 pub const PROPOSAL_FAILURES: Table<Position, u16> = Table::new(GOV_MODULE, "failures");
 pub(super) const LAST_ID: Table<(), u64> = Table::new(GOV_MODULE, "last-proposal");
 /// The proposer of each proposal that is open for voting.
-const OPEN: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "proposers");
+const OPEN_PROPOSERS: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "proposers");
 /// Each voter's choice and weight in a community proposal.
 const BALLOTS: Table<(u64, AccountId), (bool, u64)> = Table::new(GOV_MODULE, "ballots");
 
@@ -175,7 +175,7 @@ impl Proposal {
     }
 }
 
-fn check(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
+fn check_motion(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
     let is_readable = is_text(&motion.title, MAX_TITLE)
         && motion.text.len() <= MAX_TEXT
         && !motion
@@ -219,10 +219,10 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     {
         active_sender(context)?;
     }
-    check(context, &motion)?;
+    check_motion(context, &motion)?;
 
     let proposer = context.sender;
-    let mut open = context.get(&OPEN, &()).unwrap_or_default();
+    let mut open = context.get(&OPEN_PROPOSERS, &()).unwrap_or_default();
     let is_seat =
         motion.electorate == Electorate::Seats && context.seats().key_of(&proposer).is_some();
     let deposit = if is_seat {
@@ -237,12 +237,12 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     }
 
     open.push(proposer);
-    context.put(&OPEN, &(), &open);
+    context.put(&OPEN_PROPOSERS, &(), &open);
     let pot = context.pot(PROPOSAL_DEPOSITS);
-    pay(context, &proposer, &pot, listed(context)?, deposit)?;
+    pay(context, &proposer, &pot, listed_wmall(context)?, deposit)?;
 
     let id = add(context.get(&LAST_ID, &()).unwrap_or(0), 1)?;
-    let until_ms = after(context, &VOTING);
+    let until_ms = deadline_after(context, &VOTING);
     let mut weight = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0);
     if context.is_active(Rule::ActiveElectorate) && motion.electorate == Electorate::Weight {
         weight = locks::active_weight(context);
@@ -287,7 +287,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
     if proposal.motion.electorate == Electorate::Seats {
         let seats = context.seats();
         let sender = context.sender;
-        let of_member = || {
+        let candidate_key = || {
             candidates(context)
                 .into_iter()
                 .find(|known| known.member == sender)
@@ -303,7 +303,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
             .filter(|key| former_owner(context, key).is_none());
         let key = key
             .or_else(|| seats.keys.iter().copied().find(is_own))
-            .or_else(of_member);
+            .or_else(candidate_key);
         let key = key
             .filter(|key| seats.keys.contains(key) && context.get(&OFFENDERS, key).is_none())
             .ok_or(Error::NoSeat)?;
@@ -323,7 +323,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
         }
     } else {
         ensure(polls::find(context, id).is_none(), Error::WrongBallot)?;
-        let (voter, weight) = locks::weigh(context, proposal.from_ms)?;
+        let (voter, weight) = locks::voter_and_weight(context, proposal.from_ms)?;
 
         if let Some((approved, weight)) = context.get(&BALLOTS, &(id, voter)) {
             let sum = if approved {
@@ -351,7 +351,7 @@ pub(super) fn cast(context: &mut Context<'_, '_>, id: u64, ballot: String) -> Ou
     let proposal = Proposal::load(context, id)?;
     ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
     let poll = polls::find(context, id).ok_or(Error::WrongBallot)?;
-    let (voter, weight) = locks::weigh(context, proposal.from_ms)?;
+    let (voter, weight) = locks::voter_and_weight(context, proposal.from_ms)?;
     poll.cast(context, id, voter, weight, ballot)
 }
 
@@ -363,16 +363,16 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         return Ok(());
     }
 
-    let mut open = context.get(&OPEN, &()).unwrap_or_default();
+    let mut open = context.get(&OPEN_PROPOSERS, &()).unwrap_or_default();
     open.swap_remove(
         open.iter()
             .position(|other| *other == proposal.proposer)
             .ok_or(Code::Malformed)?,
     );
-    context.put(&OPEN, &(), &open);
+    context.put(&OPEN_PROPOSERS, &(), &open);
 
-    let is_of_seats = proposal.motion.electorate == Electorate::Seats;
-    if is_of_seats {
+    let is_seat_vote = proposal.motion.electorate == Electorate::Seats;
+    if is_seat_vote {
         proposal.count_seats(context);
     }
     let Proposal {
@@ -381,7 +381,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let poll = polls::find(context, id);
     let turnout = poll.as_ref().map_or(add(yes, no)?, |poll| poll.turnout);
     let has_turnout = turnout
-        >= if is_of_seats {
+        >= if is_seat_vote {
             needed.div_ceil(2)
         } else {
             needed
@@ -389,7 +389,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
 
     let has_passed = match poll {
         Some(poll) => poll.count(context, id, needed),
-        None => Ok(if is_of_seats {
+        None => Ok(if is_seat_vote {
             yes >= needed
         } else {
             has_turnout && yes > no
@@ -403,7 +403,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     } else {
         treasury()
     };
-    pay(context, &pot, &to, listed(context)?, proposal.deposit)?;
+    pay(context, &pot, &to, listed_wmall(context)?, proposal.deposit)?;
 
     proposal.stage = match has_passed {
         Ok(true) => Stage::Passed,
@@ -450,7 +450,7 @@ pub(super) fn enact(context: &mut Context<'_, '_>, id: u64) -> Outcome {
 }
 
 /// Marks a proposal as failed if its execution at `due_ms` has neither succeeded nor been postponed.
-pub(super) fn review(context: &mut Context<'_, '_>, id: u64, due_ms: u64) -> Outcome {
+pub(super) fn check_enacted(context: &mut Context<'_, '_>, id: u64, due_ms: u64) -> Outcome {
     let proposal = Proposal::load(context, id)?;
     if (proposal.stage, proposal.due_ms) == (Stage::Passed, due_ms) {
         Proposal {

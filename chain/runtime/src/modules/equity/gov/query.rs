@@ -119,7 +119,7 @@ pub fn association(state: Reader<'_>) -> Result<Association, StateError> {
 
     Ok(Association {
         since_ms: state.get(&HANDED_OVER, &())?,
-        contenders: roll_call::listed(&seats, &all)
+        contenders: roll_call::contender_keys(&seats, &all)
             .into_iter()
             .map(contender)
             .collect::<Result<_, StateError>>()?,

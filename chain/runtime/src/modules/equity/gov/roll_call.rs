@@ -8,11 +8,11 @@ use super::candidates::{
     save_without_retired,
 };
 use super::due::Due;
-use super::elections::{self, RANKING, SIZE};
+use super::elections::{self, RANKING, TERM_SEATS};
 use super::error::Error;
 use super::locks::Lock;
 use super::parameters::{INTERVAL, SEATS};
-use super::rotation::{Incumbent, MIN_SEATS, Succession, next_seats_once_each};
+use super::rotation::{Incumbent, KeySuccession, MIN_SEATS, next_seats_one_per_member};
 use crate::members::{MEMBERS, Status};
 use crate::modules::prelude::*;
 use crate::wmall::{faulty, is_handed_over};
@@ -70,7 +70,7 @@ pub fn unanswered(
 
     Ok(Some((
         call.number,
-        listed(
+        contender_keys(
             &state.seats()?.keys,
             &state.get(&CANDIDATES, &())?.unwrap_or_default(),
         ),
@@ -78,7 +78,7 @@ pub fn unanswered(
 }
 
 /// Returns the validators, and then the other candidates.
-pub(super) fn listed(seats: &[PublicKey], candidates: &[Candidate]) -> Vec<PublicKey> {
+pub(super) fn contender_keys(seats: &[PublicKey], candidates: &[Candidate]) -> Vec<PublicKey> {
     let others = candidates
         .iter()
         .map(|candidate| candidate.key)
@@ -96,7 +96,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, number: u64) {
         },
     );
 
-    let next = Time(after(context, &INTERVAL));
+    let next = Time(deadline_after(context, &INTERVAL));
     context.schedule_system(
         context.time.plus(ANSWER_MS).min(next),
         encode(&Due::CloseRollCall),
@@ -110,10 +110,10 @@ pub(super) fn answer(
     connected: &[PublicKey],
 ) -> Outcome {
     let seats = context.seats();
-    let own = *seats.key_of(&context.sender).ok_or(Code::NotValidator)?;
+    let sender_key = *seats.key_of(&context.sender).ok_or(Code::NotValidator)?;
     let call = context
         .get(&ROLL_CALL, &())
-        .filter(|call| call.number == number && !call.answered.contains(&own));
+        .filter(|call| call.number == number && !call.answered.contains(&sender_key));
     let mut call = call.ok_or(Error::RollCallAnswered)?;
     ensure(
         connected.len() <= MAX_VALIDATORS + MAX_CANDIDATES,
@@ -128,15 +128,15 @@ pub(super) fn answer(
             .map_or(0, |(_, count)| *count);
         (
             key,
-            before.saturating_add((key == own || connected.contains(&key)).into()),
+            before.saturating_add((key == sender_key || connected.contains(&key)).into()),
         )
     };
-    call.seen = listed(&seats.keys, &candidates(context))
+    call.seen = contender_keys(&seats.keys, &candidates(context))
         .into_iter()
         .map(count)
         .collect();
 
-    call.answered.push(own);
+    call.answered.push(sender_key);
     context.put(&ROLL_CALL, &(), &call);
     Ok(())
 }
@@ -262,7 +262,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
         unseat_rivals(context, &all, &winners, &mut current);
         let ranking = ranking.unwrap_or_default();
         let size = context
-            .get(&SIZE, &())
+            .get(&TERM_SEATS, &())
             .map_or(ranking.len().max(seats.len()), usize::from);
         let has_challenger = all.iter().any(|known| {
             !ranking.contains(&known.member)
@@ -270,7 +270,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
                 && is_running(&known.key)
                 && is_eligible(known)
         });
-        context.put(&SIZE, &(), &(size as u8));
+        context.put(&TERM_SEATS, &(), &(size as u8));
         let size = size.min(context.parameter(&SEATS) as usize);
 
         let keeping = current
@@ -290,12 +290,13 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
 
     let successions = Vec::from_iter(seats.iter().filter_map(|old| {
         let member = former_owner(context, old)?;
-        Some(Succession {
+        Some(KeySuccession {
             old: *old,
             new: all.iter().find(|known| known.member == member)?.key,
         })
     }));
-    let Some(keys) = next_seats_once_each(&current, &winners, size.max(MIN_SEATS), &successions)
+    let Some(keys) =
+        next_seats_one_per_member(&current, &winners, size.max(MIN_SEATS), &successions)
     else {
         return;
     };
@@ -322,7 +323,7 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
         return;
     }
 
-    let now = listed(&seats.keys, &all)
+    let now = contender_keys(&seats.keys, &all)
         .into_iter()
         .map(|key| presence(&call, &seats.keys, &before, key));
     let now = Vec::from_iter(now);

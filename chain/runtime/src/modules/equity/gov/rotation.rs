@@ -58,19 +58,20 @@ pub(crate) fn next_seats(
                 .chain(joining.iter().take(count).copied()),
         );
 
-        let doubtful = keys
+        let unconfirmed = keys
             .len()
             .saturating_sub(kept.filter(|seat| seat.is_present).count());
         let is_change = keys.iter().ne(current.iter().map(|seat| &seat.key));
         let sizes = MIN_SEATS..=MAX_SEATS.max(current.len());
-        (is_change && sizes.contains(&keys.len()) && doubtful <= faulty(keys.len())).then_some(keys)
+        (is_change && sizes.contains(&keys.len()) && unconfirmed <= faulty(keys.len()))
+            .then_some(keys)
     };
 
     (1..=faulty(current.len())).rev().find_map(step)
 }
 
 /// A seated key, and the key with which its member has replaced it.
-pub(super) struct Succession {
+pub(super) struct KeySuccession {
     pub(super) old: PublicKey,
     pub(super) new: PublicKey,
 }
@@ -78,11 +79,11 @@ pub(super) struct Succession {
 /// Like [`next_seats`], but never seats both the old and the new key of a member. Other changes
 /// take priority over swapping a member's keys, so that repeated key replacements cannot delay
 /// them.
-pub(super) fn next_seats_once_each(
+pub(super) fn next_seats_one_per_member(
     current: &[Incumbent],
     winners: &[PublicKey],
     size: usize,
-    successions: &[Succession],
+    successions: &[KeySuccession],
 ) -> Option<Vec<PublicKey>> {
     let has_both = |keys: &[PublicKey]| {
         successions
@@ -96,7 +97,7 @@ pub(super) fn next_seats_once_each(
             .filter(|key| successions.iter().all(|pair| pair.new != *key)),
     );
 
-    let exchange = |pair: &Succession| {
+    let exchange = |pair: &KeySuccession| {
         let keys = Vec::from_iter(current.iter().map(|seat| {
             if seat.key == pair.old {
                 pair.new

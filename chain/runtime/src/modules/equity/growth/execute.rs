@@ -4,19 +4,19 @@ use wmall_ledger::council;
 
 use super::error::Error;
 use super::state::{CAMPAIGN, Campaign, FUNDS, Fund, Pool, REFERRERS, UNCLAIMED};
-use super::statements::{Books, Heading};
+use super::statements::{AccountBooks, Heading};
 use crate::equity::{self, GRANTS};
 use crate::exchange::{PRICES, Price};
 use crate::modules::prelude::*;
 use crate::rewards::{EARNINGS, MAX_REBATE};
-use crate::wmall::{WMALL_DECIMALS, listed};
+use crate::wmall::{WMALL_DECIMALS, listed_wmall};
 
 /// The account that has the funds and the unclaimed rewards.
 pub(super) const POT: &str = "rewards";
 
 /// Returns the price at which WMALL is valued: the campaign's, or the market's if that is higher.
-pub(super) fn price(state: &impl Source, campaign: &Campaign, at_ms: u64) -> Read<u64> {
-    Ok(crate::market::reference(state, at_ms)?
+pub(super) fn price(state: &impl StateSource, campaign: &Campaign, at_ms: u64) -> Read<u64> {
+    Ok(crate::market::reference_price(state, at_ms)?
         .map_or(0, |mean| mean.price)
         .max(campaign.price))
 }
@@ -37,10 +37,10 @@ pub(super) fn reward(
     };
 
     let now_ms = context.time.0;
-    let [.., of_treasury] = equity::parts(context, fee);
+    let [.., treasury_share] = equity::income_shares(context, fee);
     // Rounding can give the treasury up to two units more here than the split of a whole period does.
     let kept = portion(
-        of_treasury.saturating_sub(2),
+        treasury_share.saturating_sub(2),
         BPS.saturating_sub(context.parameter(&MAX_REBATE)),
         BPS,
     );
@@ -95,7 +95,7 @@ pub(super) fn reward(
                 .saturating_add(units),
         );
 
-        Books::update(context, &account, |books| {
+        AccountBooks::update(context, &account, |books| {
             books.claimable = books.claimable.saturating_add(units);
             books.add(
                 if pool == Pool::Community {
@@ -112,16 +112,16 @@ pub(super) fn reward(
 
 pub(super) fn start(context: &mut Context<'_, '_>, campaign: Campaign) -> Outcome {
     ensure(context.sender == council(), Code::NotCouncil)?;
-    listed(context)?;
+    listed_wmall(context)?;
     require(
         context,
         campaign.rate_bps <= 9000,
         "the rate is at most 90%",
     )?;
-    let is_falling = (10_000..=1830 * DAY_MS).contains(&campaign.half_life_ms);
+    let is_valid_half_life = (10_000..=1830 * DAY_MS).contains(&campaign.half_life_ms);
     require(
         context,
-        is_falling,
+        is_valid_half_life,
         "the half-life is between ten seconds and five years",
     )?;
     require(
@@ -165,7 +165,7 @@ fn own_fund(context: &Context<'_, '_>, pool: Pool) -> Outcome<Fund> {
 }
 
 pub(super) fn fund(context: &mut Context<'_, '_>, pool: Pool, units: u64) -> Outcome {
-    let asset = listed(context)?;
+    let asset = listed_wmall(context)?;
     let fund = own_fund(context, pool)?;
     let beneficiary = context.sender;
     require(context, units > 0, AMOUNT_RULE)?;
@@ -187,7 +187,7 @@ fn pay_sender(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     ensure(units > 0, Error::NothingToPay)?;
     let sender = context.sender;
     let pot = context.pot(POT);
-    pay(context, &pot, &sender, listed(context)?, units)
+    pay(context, &pot, &sender, listed_wmall(context)?, units)
 }
 
 pub(super) fn reclaim(context: &mut Context<'_, '_>, pool: Pool) -> Outcome {
@@ -205,7 +205,7 @@ pub(super) fn reclaim(context: &mut Context<'_, '_>, pool: Pool) -> Outcome {
 
 pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
     let sender = context.sender;
-    let units = Books::update(context, &sender, |books| {
+    let units = AccountBooks::update(context, &sender, |books| {
         books.add(Heading::RewardsClaimed, books.claimable);
         std::mem::take(&mut books.claimable)
     });
@@ -235,7 +235,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, referrer: AccountId) -> Outc
     )?;
 
     context.put(&REFERRERS, &sender, &referrer);
-    Books::update(context, &referrer, |books| {
+    AccountBooks::update(context, &referrer, |books| {
         books.invited = books.invited.saturating_add(1)
     });
     Ok(())

@@ -15,14 +15,14 @@ use self::error::Error;
 use self::execute::POT;
 pub use self::query::{Contributor, GrowthOverview, Query};
 use self::request::Request;
-pub(crate) use self::request::{book, count_fee};
+pub(crate) use self::request::{count_fee, record_movements};
 pub(crate) use self::state::REFERRERS;
 pub use self::state::{Campaign, Fund, Pool};
 use self::state::{FUNDS, UNCLAIMED};
-use self::statements::Books;
+use self::statements::AccountBooks;
 pub use self::statements::{Heading, MonthlyLine, MonthlyStatement};
 use crate::modules::prelude::*;
-use crate::payments::once;
+use crate::payments::once_per_reference;
 use crate::wmall::WMALL;
 
 pub(crate) struct Growth;
@@ -48,7 +48,7 @@ impl Module for Growth {
                 pool,
                 units,
                 ref reference,
-            } => once(context, reference, &act.body(), |context| {
+            } => once_per_reference(context, reference, &act.body(), |context| {
                 execute::fund(context, pool, units)
             }),
             Act::Reclaim { pool } => execute::reclaim(context, pool),
@@ -61,7 +61,7 @@ impl Module for Growth {
         match (caller, decoded(request)?) {
             (MALL_MODULE | MARKET_MODULE, Request::Book(all)) => {
                 for (account, heading, units) in all {
-                    Books::update(context, &account, |books| books.add(heading, units));
+                    AccountBooks::update(context, &account, |books| books.add(heading, units));
                 }
                 Ok(())
             }

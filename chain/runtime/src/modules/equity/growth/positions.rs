@@ -6,14 +6,14 @@ use super::state::FUNDS;
 use super::statements::BOOKS;
 use super::{Act, Pool};
 use crate::equity::GRANTS;
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::wmall::WMALL;
 
 impl Positions for Growth {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(POT, "the growth rewards")];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
         let Some(wmall) = state.get(&WMALL, &())? else {
             return Ok(());

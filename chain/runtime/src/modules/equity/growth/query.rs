@@ -83,11 +83,11 @@ impl ModuleQuery for Query {
                     community: state
                         .get(&FUNDS, &Pool::Community)?
                         .unwrap_or_default()
-                        .coarse(),
+                        .rounded(),
                     marketing: state
                         .get(&FUNDS, &Pool::Marketing)?
                         .unwrap_or_default()
-                        .coarse(),
+                        .rounded(),
                 })
             }
             Self::Account(account) => {

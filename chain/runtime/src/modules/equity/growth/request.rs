@@ -15,7 +15,7 @@ pub(super) enum Request {
 }
 
 /// Adds movements to their accounts' statements.
-pub(crate) fn book(
+pub(crate) fn record_movements(
     context: &mut Context<'_, '_>,
     all: impl IntoIterator<Item = (AccountId, Heading, u64)>,
 ) -> Outcome {

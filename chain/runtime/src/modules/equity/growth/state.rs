@@ -52,7 +52,7 @@ pub struct Fund {
 impl Fund {
     /// Returns the fund with `spent` rounded down to a whole percent of the budget, because exact
     /// figures would reveal individual fees.
-    pub(super) fn coarse(self) -> Self {
+    pub(super) fn rounded(self) -> Self {
         let hidden = self
             .spent
             .checked_rem(self.budget / 100)

@@ -4,10 +4,11 @@ use crate::modules::prelude::*;
 use crate::point::in_point;
 use crate::wmall::in_wmall;
 
-pub(super) const BOOKS: Table<AccountId, Books> = Table::new(GROWTH_MODULE, "books");
-/// The earlier statements, by account and by their number modulo [`KEPT`].
-const EARLIER: Table<(AccountId, u32), MonthlyStatement> = Table::new(GROWTH_MODULE, "statements");
-const KEPT: u32 = 24;
+pub(super) const BOOKS: Table<AccountId, AccountBooks> = Table::new(GROWTH_MODULE, "books");
+/// The earlier statements, by account and by their number modulo [`KEPT_STATEMENTS`].
+const PAST_STATEMENTS: Table<(AccountId, u32), MonthlyStatement> =
+    Table::new(GROWTH_MODULE, "statements");
+const KEPT_STATEMENTS: u32 = 24;
 
 /// The kind of movement that a statement line sums.
 #[derive(
@@ -88,7 +89,7 @@ pub struct MonthlyStatement {
 
 /// An account's claimable rewards, number of invitees and latest statement.
 #[derive(Default, Encode, Decode)]
-pub(super) struct Books {
+pub(super) struct AccountBooks {
     pub(super) claimable: u64,
     pub(super) invited: u64,
     /// Number of earlier statements.
@@ -96,7 +97,7 @@ pub(super) struct Books {
     latest: MonthlyStatement,
 }
 
-impl Books {
+impl AccountBooks {
     /// Applies `change` to an account's books and stores them. If a new month has begun, the latest
     /// statement is archived first.
     pub(super) fn update<T>(
@@ -112,8 +113,8 @@ impl Books {
         let mut books = context.get(&BOOKS, account).unwrap_or_default();
         if books.latest.month != month && !books.latest.lines.is_empty() {
             context.put(
-                &EARLIER,
-                &(*account, books.closed % KEPT),
+                &PAST_STATEMENTS,
+                &(*account, books.closed % KEPT_STATEMENTS),
                 &std::mem::take(&mut books.latest),
             );
             books.closed = books.closed.saturating_add(1);
@@ -148,8 +149,8 @@ impl Books {
         account: AccountId,
     ) -> Read<Vec<MonthlyStatement>> {
         let mut all = vec![self.latest];
-        for number in (self.closed.saturating_sub(KEPT)..self.closed).rev() {
-            all.extend(state.get(&EARLIER, &(account, number % KEPT))?);
+        for number in (self.closed.saturating_sub(KEPT_STATEMENTS)..self.closed).rev() {
+            all.extend(state.get(&PAST_STATEMENTS, &(account, number % KEPT_STATEMENTS))?);
         }
         all.retain(|statement| !statement.lines.is_empty());
         Ok(all)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::book::{Due, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, side_of};
+use super::book::{Due, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, side_range};
 use super::clearing::{Quote, clear};
 use super::treasury::{AUCTIONS, Auction, buyback_price};
 use crate::exchange::Price;
@@ -11,10 +11,10 @@ use crate::point::point;
 use crate::wmall::{BUYBACK, CLEARING, INCOME, WMALL};
 
 /// The number of auctions that are kept for each asset.
-const KEPT: u64 = 1024;
+const KEPT_AUCTIONS: u64 = 1024;
 
 /// Returns the buyback's bid for all its funds, if this is the market of WMALL.
-fn buyback(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<Quote> {
+fn buyback_bid(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<Quote> {
     context.get(&WMALL, &()).filter(|wmall| *wmall == asset)?;
     let price = buyback_price(context, asset, pair)?;
     let account = context.pot(BUYBACK);
@@ -26,12 +26,12 @@ fn buyback(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option
         is_bid: true,
         price,
         units,
-        lot: (u64::MAX, [0; 32]),
+        tiebreaker: (u64::MAX, [0; 32]),
     })
 }
 
 /// Fills `units` of an order: captures `given` from its hold, and updates or removes the order.
-fn collect(
+fn fill_order(
     context: &mut Context<'_, '_>,
     pair: &mut Pair,
     mut order: Order,
@@ -95,7 +95,7 @@ fn settle(
         .ok_or(Code::Overflow)?;
         let commission = order.terms.commission_on(value);
 
-        collect(
+        fill_order(
             context,
             pair,
             order,
@@ -161,14 +161,14 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
     {
         // The orders can trade once the freeze of their asset has ended.
         if pair.bids > 0 && pair.asks > 0 {
-            pair.call_auction(context, asset);
+            pair.schedule_auction(context, asset);
         }
         context.put(&PAIRS, &asset, &pair);
         return Ok(());
     }
 
-    let sides =
-        [Side::Buy, Side::Sell].map(|side| context.scan(&ORDERS, side_of(asset, side), MAX_SIDE));
+    let sides = [Side::Buy, Side::Sell]
+        .map(|side| context.scan(&ORDERS, side_range(asset, side), MAX_SIDE));
     let open = sides
         .into_iter()
         .flatten()
@@ -184,14 +184,14 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
             is_bid: terms.side == Side::Buy,
             price: terms.price,
             units: terms.units,
-            lot: order.lot(),
+            tiebreaker: order.tiebreaker(),
         }
     };
     let quotes = Vec::from_iter(
         orders
             .iter()
             .map(quote)
-            .chain(buyback(context, asset, &pair)),
+            .chain(buyback_bid(context, asset, &pair)),
     );
 
     if let Some((price, fills)) = clear(&quotes, context.protocol()) {
@@ -215,7 +215,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
             units,
         };
         if context.is_active(Rule::ReferencePrice) && context.get(&WMALL, &()) == Some(asset) {
-            super::treasury::count(context, &auction);
+            super::treasury::record_hourly_trade(context, &auction);
         }
 
         context.put(
@@ -223,7 +223,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
             &position(asset.0, pair.auctions.into()),
             &auction,
         );
-        if let Some(old) = pair.auctions.checked_sub(KEPT) {
+        if let Some(old) = pair.auctions.checked_sub(KEPT_AUCTIONS) {
             context.delete(&AUCTIONS, &position(asset.0, old.into()));
         }
         pair.auctions = pair.auctions.saturating_add(1);

@@ -22,7 +22,7 @@ pub const MAX_ORDERS: (usize, usize) = (16, 128);
 pub const PAIRS: Table<AssetId, Pair> = Table::new(MARKET_MODULE, "pairs");
 /// The open orders, by asset, side and id.
 pub const ORDERS: Table<Position, Order> = Table::new(MARKET_MODULE, "orders");
-/// The positions of the open orders, by owner and id; see [`own_place`].
+/// The positions of the open orders, by owner and id; see [`owner_position`].
 pub(super) const OWN_ORDERS: Table<Position, u128> = Table::new(MARKET_MODULE, "own-orders");
 
 /// Whether an order buys or sells its asset for POINT.
@@ -108,23 +108,23 @@ pub(crate) enum Due {
     Brokerage(Vec<(AccountId, u64)>),
 }
 
-fn place_of(asset: AssetId, side: Side, id: u64) -> Position {
+fn book_position(asset: AssetId, side: Side, id: u64) -> Position {
     Position(u128::from(asset.0) << 96 | (side as u128) << 64 | u128::from(id))
 }
 
 /// Returns an order's key in `OWN_ORDERS`: 80 bits of the owner's account, then 48 bits of the
 /// order's id.
-pub(super) fn own_place(owner: &AccountId, id: u64) -> Position {
+pub(super) fn owner_position(owner: &AccountId, id: u64) -> Position {
     Position(u128::from_be_bytes(owner.prefix()) >> 48 << 48 | u128::from(id << 16 >> 16))
 }
 
 pub(super) fn orders_of(owner: &AccountId) -> RangeInclusive<u128> {
-    own_place(owner, 0).0..=own_place(owner, u64::MAX).0
+    owner_position(owner, 0).0..=owner_position(owner, u64::MAX).0
 }
 
 /// Returns the positions of one side of a book.
-pub(super) fn side_of(asset: AssetId, side: Side) -> RangeInclusive<u128> {
-    place_of(asset, side, 0).0..=place_of(asset, side, u64::MAX).0
+pub(super) fn side_range(asset: AssetId, side: Side) -> RangeInclusive<u128> {
+    book_position(asset, side, 0).0..=book_position(asset, side, u64::MAX).0
 }
 
 impl Terms {
@@ -143,24 +143,24 @@ impl Terms {
 
 impl Order {
     pub(super) fn position(&self) -> Position {
-        place_of(self.terms.asset, self.terms.side, self.id)
+        book_position(self.terms.asset, self.terms.side, self.id)
     }
 
     /// Returns the key that breaks ties between orders of the same price: the block height, then
     /// the transaction id.
-    pub(super) fn lot(&self) -> (u64, [u8; 32]) {
+    pub(super) fn tiebreaker(&self) -> (u64, [u8; 32]) {
         (self.height, self.transaction.0)
     }
 
     /// The order with the highest rank is the first to leave a full book.
-    fn rank(&self) -> impl Ord + use<> {
+    fn eviction_rank(&self) -> impl Ord + use<> {
         (
             if self.terms.side == Side::Buy {
                 !self.terms.price
             } else {
                 self.terms.price
             },
-            self.lot(),
+            self.tiebreaker(),
         )
     }
 }
@@ -193,7 +193,7 @@ impl Pair {
     }
 
     /// Schedules the next auction, unless one is scheduled. Its time does not depend on who asks first in a block.
-    pub(super) fn call_auction(&mut self, context: &mut Context<'_, '_>, asset: AssetId) {
+    pub(super) fn schedule_auction(&mut self, context: &mut Context<'_, '_>, asset: AssetId) {
         if self.auction_ms.is_none_or(|at_ms| at_ms <= context.time.0) {
             let interval = context.parameter(&INTERVAL).saturating_mul(1000);
             let at_ms = context
@@ -209,7 +209,7 @@ impl Pair {
 
     /// Takes an order out of the book. The caller closes its hold.
     pub(super) fn remove(&mut self, context: &mut Context<'_, '_>, order: &Order) {
-        context.delete(&OWN_ORDERS, &own_place(&order.owner, order.id));
+        context.delete(&OWN_ORDERS, &owner_position(&order.owner, order.id));
         context.delete(&ORDERS, &order.position());
         context.cancel_named(Priority::User, Time(order.until_ms), &order.id);
         *self.count(order.terms.side) = self.count(order.terms.side).saturating_sub(1);
@@ -227,7 +227,12 @@ impl Pair {
     }
 }
 
-fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_ms: u64) -> Outcome {
+fn check_terms(
+    context: &mut Context<'_, '_>,
+    terms: &Terms,
+    decimals: u8,
+    valid_for_ms: u64,
+) -> Outcome {
     require(
         context,
         PRICES.contains(&terms.price),
@@ -255,7 +260,7 @@ fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_m
     let Some(Commission { broker, bps }) = terms.commission else {
         return Ok(());
     };
-    if let Err(failure) = members::active(context, &broker, Role::Broker) {
+    if let Err(failure) = members::active_member(context, &broker, Role::Broker) {
         return Err(context.reject(
             failure,
             "the broker must be an active member with the role `broker`",
@@ -284,7 +289,7 @@ fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -
     };
     let all = context.scan(
         &ORDERS,
-        side_of(order.terms.asset, order.terms.side),
+        side_range(order.terms.asset, order.terms.side),
         MAX_SIDE,
     );
     let evictable = all.into_iter().map(|(_, other)| other).filter(|other| {
@@ -292,8 +297,8 @@ fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -
     });
 
     let worst = evictable
-        .max_by_key(Order::rank)
-        .filter(|worst| worst.rank() > order.rank())
+        .max_by_key(Order::eviction_rank)
+        .filter(|worst| worst.eviction_rank() > order.eviction_rank())
         .ok_or(Error::BookFull)?;
     pair.withdraw(context, &worst)
 }
@@ -301,9 +306,9 @@ fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -
 pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u64) -> Outcome {
     let mut pair = Pair::load(context, terms.asset)?;
     let owner = context.sender;
-    check(context, &terms, pair.decimals, valid_for_ms)?;
+    check_terms(context, &terms, pair.decimals, valid_for_ms)?;
 
-    let is_maker = members::active(context, &owner, Role::MarketMaker).is_ok();
+    let is_maker = members::active_member(context, &owner, Role::MarketMaker).is_ok();
     let max = if is_maker { MAX_ORDERS.1 } else { MAX_ORDERS.0 };
     ensure(
         context.scan(&OWN_ORDERS, orders_of(&owner), max).len() != max,
@@ -337,12 +342,16 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
         transaction,
     };
 
-    pair.call_auction(context, terms.asset);
+    pair.schedule_auction(context, terms.asset);
     if usize::from(*pair.count(terms.side)) >= MAX_SIDE {
         displace(context, &mut pair, &mut order)?;
     }
 
-    context.put(&OWN_ORDERS, &own_place(&owner, id), &order.position().0);
+    context.put(
+        &OWN_ORDERS,
+        &owner_position(&owner, id),
+        &order.position().0,
+    );
     context.put(&ORDERS, &order.position(), &order);
     context.schedule_named(
         Priority::User,
@@ -369,7 +378,7 @@ pub(super) fn withdraw_at(context: &mut Context<'_, '_>, at: u128) -> Outcome {
 
 pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let at = context
-        .get(&OWN_ORDERS, &own_place(&context.sender, id))
+        .get(&OWN_ORDERS, &owner_position(&context.sender, id))
         .filter(|at| *at as u64 == id);
     let order = at
         .and_then(|at| context.get(&ORDERS, &Position(at)))

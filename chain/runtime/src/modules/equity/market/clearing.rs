@@ -12,7 +12,7 @@ pub(crate) struct Quote {
     pub(crate) price: u64,
     pub(crate) units: u64,
     /// Decides which orders get the units that pro-rata rounding leaves over. Unique per order.
-    pub(crate) lot: (u64, [u8; 32]),
+    pub(crate) tiebreaker: (u64, [u8; 32]),
 }
 
 /// Returns the price that trades the most units, and that volume. Ties go to the prices with the
@@ -20,7 +20,7 @@ pub(crate) struct Quote {
 ///
 /// Under `Rule::SurplusSetsPrice`, the lowest tied price wins if all of them have excess supply,
 /// and the highest if all have excess demand.
-fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
+fn clearing_price(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
     let mut by_price = Vec::from_iter(quotes);
     by_price.sort_by_key(|quote| quote.price);
     let total = |quotes: &[&Quote], is_bid: bool| {
@@ -63,7 +63,7 @@ fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
 /// Returns the price, and the units that each quote trades. Better prices trade first, and quotes with the same price
 /// share in proportion. Returns `None` if no bid reaches an ask.
 pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> {
-    let (price, volume) = price_of(quotes, protocol)?;
+    let (price, volume) = clearing_price(quotes, protocol)?;
     let mut fills = vec![0u64; quotes.len()];
     for is_bid in [true, false] {
         let mut side = Vec::from_iter(
@@ -72,7 +72,12 @@ pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> 
                 .zip(&mut fills)
                 .filter(|(quote, _)| quote.is_bid == is_bid),
         );
-        side.sort_by_key(|(quote, _)| (if is_bid { !quote.price } else { quote.price }, quote.lot));
+        side.sort_by_key(|(quote, _)| {
+            (
+                if is_bid { !quote.price } else { quote.price },
+                quote.tiebreaker,
+            )
+        });
 
         // The asks are funded, so the volume is within an asset's supply.
         let mut rest = u128::from(u64::try_from(volume).ok()?);

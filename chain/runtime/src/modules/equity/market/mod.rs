@@ -17,18 +17,18 @@ use wmall_ledger::{HOLDS, council};
 
 pub use self::action::{Act, Quantity};
 pub use self::book::{Commission, MAX_ORDERS, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, Terms};
-use self::book::{Due, OWN_ORDERS, own_place};
+use self::book::{Due, OWN_ORDERS, owner_position};
 use self::error::Error;
 use self::execute::swap;
 use self::query::Query;
 pub use self::query::{Book, Level, TreasuryQuote};
-pub(crate) use self::treasury::reference;
+pub(crate) use self::treasury::reference_price;
 pub use self::treasury::{AUCTIONS, Auction, OFFER, Offer};
 use crate::exchange::PRICES;
 use crate::growth::{self, Heading};
 use crate::modules::prelude::*;
-use crate::payments::once;
-use crate::wmall::{Request, listed};
+use crate::payments::once_per_reference;
+use crate::wmall::{Request, listed_wmall};
 
 pub(crate) struct Market;
 
@@ -62,7 +62,7 @@ impl Module for Market {
                 terms,
                 valid_for_ms,
                 reference,
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 book::place(context, terms, valid_for_ms)
             }),
             Act::Cancel { order } => book::cancel(context, order),
@@ -71,7 +71,7 @@ impl Module for Market {
                 give,
                 take,
                 reference,
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 swap(context, with, give, take)
             }),
             Act::TradeWithTreasury {
@@ -79,7 +79,7 @@ impl Module for Market {
                 units,
                 reference,
                 ..
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 treasury::trade(context, side, units, limit)
             }),
             Act::SetOffer(_) if context.sender != council() => Err(Code::NotCouncil.into()),
@@ -100,7 +100,7 @@ impl Module for Market {
         match due {
             Due::Auction(asset) => auction::run(context, asset),
             Due::Expire(at) => book::withdraw_at(context, at),
-            Due::Brokerage(all) => growth::book(
+            Due::Brokerage(all) => growth::record_movements(
                 context,
                 all.into_iter()
                     .map(|(broker, units)| (broker, Heading::Brokerage, units)),
@@ -113,10 +113,10 @@ impl Module for Market {
             return Err(Fault::Forbidden.into());
         };
 
-        let asset = listed(context)?;
+        let asset = listed_wmall(context)?;
         let mut pair = Pair::load(context, asset)?;
         if pair.asks > 0 {
-            pair.call_auction(context, asset);
+            pair.schedule_auction(context, asset);
             context.put(&PAIRS, &asset, &pair);
         }
         Ok(())
@@ -138,7 +138,8 @@ impl Module for Market {
                 .get(&HOLDS, &Position(id.into()))?
                 .is_none_or(|hold| Some(hold.terms.units) >= needed);
             if !is_funded
-                || state.get(&OWN_ORDERS, &own_place(&order.owner, id))? != Some(order.position().0)
+                || state.get(&OWN_ORDERS, &owner_position(&order.owner, id))?
+                    != Some(order.position().0)
             {
                 return Ok(Some(format!(
                     "order {id} is not funded, or not listed for its owner"

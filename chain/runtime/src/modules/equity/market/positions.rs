@@ -2,7 +2,7 @@
 
 use super::Market;
 use super::{Act, ORDERS};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::wmall::{BUYBACK, CLEARING};
 use wmall_ledger::{HOLDS, held};
@@ -13,7 +13,7 @@ impl Positions for Market {
         ModuleAccount::booked(BUYBACK, "the buyback"),
     ];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         for (_, order) in listing.scan_all(&ORDERS)? {
             // The ledger returns an expired hold just before its order is removed.
             let Some(hold) = listing.state.get(&HOLDS, &Position(order.id.into()))? else {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::book::{
-    MAX_ORDERS, MAX_SIDE, ORDERS, OWN_ORDERS, Order, PAIRS, Side, orders_of, side_of,
+    MAX_ORDERS, MAX_SIDE, ORDERS, OWN_ORDERS, Order, PAIRS, Side, orders_of, side_range,
 };
 use super::parameters::MARGIN;
-use super::treasury::{self, AUCTIONS, Auction, OFFER, USED};
+use super::treasury::{self, AUCTIONS, Auction, OFFER, OFFER_USAGE};
 use crate::exchange::Price;
 use crate::modules::prelude::*;
 use crate::point::POINT;
@@ -72,7 +72,7 @@ pub(crate) enum Response {
 pub(super) fn book(state: Reader<'_>, asset: AssetId) -> Result<Book, StateError> {
     let levels = |side| {
         let mut all = BTreeMap::<u64, u64>::new();
-        for Order { terms, .. } in page(state, &ORDERS, side_of(asset, side), MAX_SIDE)? {
+        for Order { terms, .. } in page(state, &ORDERS, side_range(asset, side), MAX_SIDE)? {
             all.entry(terms.price)
                 .and_modify(|sum| *sum = sum.saturating_add(terms.units))
                 .or_insert(terms.units);
@@ -88,7 +88,7 @@ pub(super) fn book(state: Reader<'_>, asset: AssetId) -> Result<Book, StateError
         auctions: page(
             state,
             &AUCTIONS,
-            treasury::last(asset, &pair, PAGE as u64),
+            treasury::last_auctions_range(asset, &pair, PAGE as u64),
             PAGE,
         )?,
     })
@@ -104,17 +104,17 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
 
     let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
     let recent = match state.is_active(Rule::ReferencePrice)? {
-        true => Vec::from_iter(treasury::reference(&state, at_ms)?),
+        true => Vec::from_iter(treasury::reference_price(&state, at_ms)?),
         false => page(
             state,
             &AUCTIONS,
-            treasury::last(asset, &pair, treasury::RECENT),
+            treasury::last_auctions_range(asset, &pair, treasury::RECENT_AUCTIONS),
             PAGE,
         )?,
     };
 
     let used = state
-        .get(&USED, &side)?
+        .get(&OFFER_USAGE, &side)?
         .filter(|(day, _)| *day == at_ms / DAY_MS)
         .map_or(0, |(_, used)| used);
     let price = offer.price(side, &recent, at_ms, state.module_parameter(&MARGIN)?.0);

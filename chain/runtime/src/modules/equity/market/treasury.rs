@@ -8,22 +8,22 @@ use super::parameters::{MARGIN, MIN_VOLUME};
 use crate::exchange::{Price, within_limit};
 use crate::modules::prelude::*;
 use crate::point::point;
-use crate::wmall::{Request, WMALL_DECIMALS, listed, treasury};
+use crate::wmall::{Request, WMALL_DECIMALS, listed_wmall, treasury};
 
 /// The last 1,024 auctions of each asset that have traded, by asset and number.
 pub const AUCTIONS: Table<Position, Auction> = Table::new(MARKET_MODULE, "auctions");
 /// The treasury's offer, if it has made one.
 pub const OFFER: Table<(), Offer> = Table::new(MARKET_MODULE, "offer");
 /// For each side of the offer, the day of its last use and the units traded on that day.
-pub(super) const USED: Table<Side, (u64, u64)> = Table::new(MARKET_MODULE, "offer-used");
+pub(super) const OFFER_USAGE: Table<Side, (u64, u64)> = Table::new(MARKET_MODULE, "offer-used");
 /// The value (price times units) and the volume of the WMALL traded in each recent hour. Needs
 /// protocol 4.
-const HOURS: Table<(), std::collections::BTreeMap<u64, (u128, u64)>> =
+const HOURLY_TRADES: Table<(), std::collections::BTreeMap<u64, (u128, u64)>> =
     Table::new(MARKET_MODULE, "hours");
 const HOUR_MS: u64 = 3_600_000;
 
 /// The number of auctions whose prices count as recent.
-pub(super) const RECENT: u64 = 8;
+pub(super) const RECENT_AUCTIONS: u64 = 8;
 
 /// An auction that has traded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -57,19 +57,19 @@ pub struct Offer {
 }
 
 /// Returns the positions of the last `count` auctions.
-pub(super) fn last(asset: AssetId, pair: &Pair, count: u64) -> RangeInclusive<u128> {
+pub(super) fn last_auctions_range(asset: AssetId, pair: &Pair, count: u64) -> RangeInclusive<u128> {
     position(asset.0, pair.auctions.saturating_sub(count).into()).0
         ..=position(asset.0, pair.auctions.into()).0
 }
 
 /// Adds an auction of WMALL to the hourly totals, and prunes the hours older than a day.
-pub(super) fn count(context: &mut Context<'_, '_>, auction: &Auction) {
-    let mut hours = context.get(&HOURS, &()).unwrap_or_default();
+pub(super) fn record_hourly_trade(context: &mut Context<'_, '_>, auction: &Auction) {
+    let mut hours = context.get(&HOURLY_TRADES, &()).unwrap_or_default();
     let (value, units) = hours.entry(auction.time_ms / HOUR_MS).or_default();
     *value = value.saturating_add(u128::from(auction.price).saturating_mul(auction.units.into()));
     *units = units.saturating_add(auction.units);
     context.put(
-        &HOURS,
+        &HOURLY_TRADES,
         &(),
         &hours.split_off(&(auction.time_ms.saturating_sub(DAY_MS) / HOUR_MS)),
     );
@@ -77,9 +77,9 @@ pub(super) fn count(context: &mut Context<'_, '_>, auction: &Auction) {
 
 /// Returns the volume-weighted mean price of WMALL over the last day, if the volume is large
 /// enough. From protocol 4 on, it is used in place of the recent auctions.
-pub(crate) fn reference(state: &impl Source, now_ms: u64) -> Read<Option<Auction>> {
+pub(crate) fn reference_price(state: &impl StateSource, now_ms: u64) -> Read<Option<Auction>> {
     let hours = state
-        .entry(&HOURS, &())?
+        .entry(&HOURLY_TRADES, &())?
         .unwrap_or_default()
         .split_off(&(now_ms.saturating_sub(DAY_MS) / HOUR_MS));
     let units = hours
@@ -101,17 +101,21 @@ pub(crate) fn reference(state: &impl Source, now_ms: u64) -> Read<Option<Auction
 
 fn recent(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction> {
     if context.is_active(Rule::ReferencePrice) {
-        return Vec::from_iter(reference(context, context.time.0).ok().flatten());
+        return Vec::from_iter(reference_price(context, context.time.0).ok().flatten());
     }
 
     context
-        .scan(&AUCTIONS, last(asset, pair, RECENT), RECENT as usize)
+        .scan(
+            &AUCTIONS,
+            last_auctions_range(asset, pair, RECENT_AUCTIONS),
+            RECENT_AUCTIONS as usize,
+        )
         .into_iter()
         .map(|(_, found)| found)
         .collect()
 }
 
-fn raised(price: u64, bps: u64) -> u64 {
+fn add_margin(price: u64, bps: u64) -> u64 {
     price.saturating_add(portion(price, bps, BPS))
 }
 
@@ -132,7 +136,7 @@ impl Offer {
 
         let prices = recent.iter().map(|auction| auction.price);
         Some(match side {
-            Side::Buy => raised(prices.max()?, margin_bps).max(self.floor),
+            Side::Buy => add_margin(prices.max()?, margin_bps).max(self.floor),
             Side::Sell => {
                 portion(prices.min()?, BPS.saturating_sub(margin_bps), BPS).min(self.ceiling)
             }
@@ -155,7 +159,7 @@ pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pa
         .iter()
         .map(|auction| auction.price)
         .min()?;
-    let price = raised(lowest, context.parameter(&MARGIN));
+    let price = add_margin(lowest, context.parameter(&MARGIN));
     match context.get(&OFFER, &()) {
         Some(offer) => Some(price.min(offer.ceiling)),
         None => (!context.is_active(Rule::BuybackNeedsOffer)).then_some(price),
@@ -164,7 +168,7 @@ pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pa
 
 /// The sender buys `units` of WMALL from the treasury or sells them to it, within `limit` units of POINT.
 pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit: u64) -> Outcome {
-    let wmall = listed(context)?;
+    let wmall = listed_wmall(context)?;
     let point = point(context)?;
     let holder = context.sender;
 
@@ -174,8 +178,8 @@ pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit
         .price(side, &recent, context.time.0, context.parameter(&MARGIN))
         .ok_or(Error::NoOffer)?;
 
-    let (mut day, mut used) = context.get(&USED, &side).unwrap_or_default();
-    if !count_today(
+    let (mut day, mut used) = context.get(&OFFER_USAGE, &side).unwrap_or_default();
+    if !try_add_to_daily_total(
         &mut day,
         &mut used,
         context.time.0,
@@ -184,7 +188,7 @@ pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit
     ) {
         return Err(Error::OfferExhausted.into());
     }
-    context.put(&USED, &side, &(day, used));
+    context.put(&OFFER_USAGE, &side, &(day, used));
 
     let price = Price::new(price, WMALL_DECIMALS, BPS);
     let value = if side == Side::Buy {

@@ -9,9 +9,9 @@ use crate::modules::prelude::*;
 use crate::point::point;
 use crate::wmall::REWARDS;
 
-pub(super) fn begin(context: &mut Context<'_, '_>, number: u32) {
+pub(super) fn begin_period(context: &mut Context<'_, '_>, number: u32) {
     let from_ms = context.time.0;
-    let until_ms = after(context, &PERIOD);
+    let until_ms = deadline_after(context, &PERIOD);
     context.put(
         &OPEN_PERIOD,
         &(),
@@ -25,17 +25,17 @@ pub(super) fn begin(context: &mut Context<'_, '_>, number: u32) {
     context.schedule_system(Time(until_ms), encode(&Due::Close));
 }
 
-pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn close_period(context: &mut Context<'_, '_>) -> Outcome {
     let mut period = context
         .get(&OPEN_PERIOD, &())
         .ok_or(crate::equity::Error::NotListed)?;
     let budget = context.get(&BUDGET, &()).unwrap_or_default();
     (period.until_ms, period.trade_reward) = (
         context.time.0,
-        state::draw(context, period.trade_reward.min(budget.trade))?,
+        state::draw_from_treasury(context, period.trade_reward.min(budget.trade))?,
     );
     context.put(&PERIODS, &Position(period.number.into()), &period);
-    begin(context, period.number.saturating_add(1));
+    begin_period(context, period.number.saturating_add(1));
 
     // Storage is paid in a separate action with its own work limit, so a failure cannot stop the
     // next period.
@@ -55,14 +55,14 @@ pub(super) fn count_fees(
     let mut period = context
         .get(&OPEN_PERIOD, &())
         .ok_or(crate::equity::Error::NotListed)?;
-    let of_community = share(context, units, &COMMUNITY);
+    let community_share = share(context, units, &COMMUNITY);
     let number = period.number;
 
     let mut count = |context: &mut Context<'_, '_>, account: &AccountId, units: u64| {
-        let [.., of_treasury] = crate::equity::parts(context, units);
+        let [.., treasury_share] = crate::equity::income_shares(context, units);
         period.fees = period.fees.saturating_add(units);
         // Rounding can give the treasury up to two units more here than the split of a whole period does.
-        let cap = share(context, of_treasury.saturating_sub(2), &MAX_REBATE);
+        let cap = share(context, treasury_share.saturating_sub(2), &MAX_REBATE);
         period.trade_reward = period.trade_reward.saturating_add(cap);
         Earnings::update(context, account, |own| {
             own.fees = own.fees.saturating_add(units);
@@ -71,17 +71,17 @@ pub(super) fn count_fees(
         })
     };
 
-    if let Some(community) = count(context, merchant, units.saturating_sub(of_community)) {
-        count(context, &community, of_community);
+    if let Some(community) = count(context, merchant, units.saturating_sub(community_share)) {
+        count(context, &community, community_share);
     }
     context.put(&OPEN_PERIOD, &(), &period);
     Ok(())
 }
 
 pub(super) fn join(context: &mut Context<'_, '_>, community: Option<AccountId>) -> Outcome {
-    let merchant = members::active(context, &context.sender, Role::Merchant)?.account;
+    let merchant = members::active_member(context, &context.sender, Role::Merchant)?.account;
     if let Some(Err(failure)) =
-        community.map(|account| members::active(context, &account, Role::Community))
+        community.map(|account| members::active_member(context, &account, Role::Community))
     {
         return Err(context.reject(
             failure,

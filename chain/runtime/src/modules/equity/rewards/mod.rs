@@ -15,7 +15,7 @@ use wmall_ledger::council;
 pub use self::action::Act;
 use self::action::Due;
 use self::error::Error;
-use self::execute::{begin, claim, close, count_fees, join};
+use self::execute::{begin_period, claim, close_period, count_fees, join};
 pub(crate) use self::parameters::MAX_REBATE;
 use self::query::Query;
 pub use self::query::{Overview, is_unattested};
@@ -67,7 +67,7 @@ impl Module for Rewards {
                     context.schedule_system(Time(next_ms), encode(&Due::Day));
                 }
             }
-            Due::Close => close(context)?,
+            Due::Close => close_period(context)?,
             Due::PayStorage { period } => {
                 let at = Position(period.into());
                 let budget = context.get(&BUDGET, &()).unwrap_or_default();
@@ -84,7 +84,7 @@ impl Module for Rewards {
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         match (caller, decoded(request)?) {
             (EQUITY_MODULE, Request::Start) => {
-                begin(context, 1);
+                begin_period(context, 1);
                 context.schedule_system(context.time.plus(DAY_MS), encode(&Due::Day));
                 Ok(())
             }

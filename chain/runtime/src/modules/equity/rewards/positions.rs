@@ -2,7 +2,7 @@
 
 use super::Rewards;
 use super::{Act, EARNINGS, PERIODS};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::wmall::{REWARDS, VALIDATORS};
@@ -13,7 +13,7 @@ impl Positions for Rewards {
         ModuleAccount::booked(REWARDS, "the rewards"),
     ];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
         let Some(point) = state.get(&POINT, &())? else {
             return Ok(());

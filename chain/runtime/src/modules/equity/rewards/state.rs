@@ -99,7 +99,7 @@ impl Earnings {
 
 /// Moves up to `units` of POINT from the treasury to the rewards account, and returns the units
 /// moved.
-pub(super) fn draw(context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
+pub(super) fn draw_from_treasury(context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
     let Some(asset) = context.get(&POINT, &()) else {
         return Ok(0);
     };

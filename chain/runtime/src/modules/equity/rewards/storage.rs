@@ -6,7 +6,7 @@ use wmall_rbft::{ChainId, Checker, Signature, Zip215};
 
 use super::error::Error;
 use super::parameters::{DOUBLE, SINGLE, UNPROTECTED};
-use super::state::{Earnings, OPEN_PERIOD, Period, draw};
+use super::state::{Earnings, OPEN_PERIOD, Period, draw_from_treasury};
 use crate::modules::prelude::*;
 
 /// Maximum number of attestors.
@@ -268,13 +268,14 @@ pub(super) fn pay_period(
     let mut nodes = Vec::from_iter(confirmed.take(MAX_NODES));
 
     let score = |node: &NodeReward| node.account.map_or(0, |_| node.figures.score(weights));
-    let mut scores = nodes.iter().map(score).fold(0, u64::saturating_add);
-    period.storage_reward = draw(context, if scores > 0 { budget } else { 0 })?;
+    let mut remaining_score = nodes.iter().map(score).fold(0, u64::saturating_add);
+    period.storage_reward =
+        draw_from_treasury(context, if remaining_score > 0 { budget } else { 0 })?;
     let mut rest = period.storage_reward;
     for node in &mut nodes {
-        node.reward = portion(rest, score(node), scores);
+        node.reward = portion(rest, score(node), remaining_score);
         rest = rest.saturating_sub(node.reward);
-        scores = scores.saturating_sub(score(node));
+        remaining_score = remaining_score.saturating_sub(score(node));
         if let Some(account) = node.account.filter(|_| node.reward > 0) {
             Earnings::update(context, &account, |own| {
                 own.claimable = own.claimable.saturating_add(node.reward)

@@ -3,7 +3,7 @@
 use crate::equity::Allocation;
 use crate::gov::ATTENDANCE;
 use crate::modules::prelude::*;
-use crate::wmall::{LISTED, Request, VALIDATORS, listed};
+use crate::wmall::{LISTED, Request, VALIDATORS, listed_wmall};
 
 /// The units of the allocation that have been paid.
 const PAID: Table<(), u64> = Table::new(REWARDS_MODULE, "validators-paid");
@@ -11,7 +11,7 @@ const PAID: Table<(), u64> = Table::new(REWARDS_MODULE, "validators-paid");
 /// Pays all that is due, and returns the time of the next payment unless this was the last. If no validator took part,
 /// the day's units go to the next day.
 pub(super) fn pay_day(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
-    let asset = listed(context)?;
+    let asset = listed_wmall(context)?;
     let listed_ms = context
         .get(&LISTED, &())
         .ok_or(crate::equity::Error::NotListed)?;
@@ -23,17 +23,22 @@ pub(super) fn pay_day(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
     let mut calls = attendance
         .iter()
         .fold(0, |sum: u64, (_, calls)| sum.saturating_add(*calls));
-    for (account, own) in attendance {
-        let units = portion(due.saturating_sub(paid), own, calls);
+    for (account, attended) in attendance {
+        let units = portion(due.saturating_sub(paid), attended, calls);
         pay(context, &pot, &account, asset, units)?;
         paid = paid.saturating_add(units);
-        calls = calls.saturating_sub(own);
+        calls = calls.saturating_sub(attended);
     }
 
     context.put(&PAID, &(), &paid);
     Request::ClearAttendance.send(context, GOV_MODULE)?;
 
-    let of_day = context.time.0.saturating_sub(listed_ms) % DAY_MS;
-    Ok((paid < Allocation::Validators.total())
-        .then(|| context.time.0.saturating_sub(of_day).saturating_add(DAY_MS)))
+    let ms_into_day = context.time.0.saturating_sub(listed_ms) % DAY_MS;
+    Ok((paid < Allocation::Validators.total()).then(|| {
+        context
+            .time
+            .0
+            .saturating_sub(ms_into_day)
+            .saturating_add(DAY_MS)
+    }))
 }

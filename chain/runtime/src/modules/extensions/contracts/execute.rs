@@ -14,7 +14,7 @@ use super::payments;
 use super::state::{CODE, Contract, LAST_ID, MAX_LIMIT};
 use crate::members;
 use crate::modules::prelude::*;
-use crate::payments::once;
+use crate::payments::once_per_reference;
 
 const INIT: &str = "init";
 const MAX_NAME: usize = 64;
@@ -27,7 +27,7 @@ pub(super) fn deployment_work(code: &[u8]) -> u64 {
         .saturating_add(400_000)
 }
 
-fn input(context: &mut Context<'_, '_>, arguments: &[String]) -> Outcome<String> {
+fn join_arguments(context: &mut Context<'_, '_>, arguments: &[String]) -> Outcome<String> {
     let input = arguments.join("\0");
     let is_valid =
         input.len() <= MAX_INPUT && arguments.iter().all(|text| is_text(text, MAX_INPUT));
@@ -48,14 +48,14 @@ fn compile(code: &[u8]) -> Outcome<Arc<Program>> {
     })
 }
 
-fn load(context: &Context<'_, '_>, contract: &Contract) -> Outcome<Arc<Program>> {
+fn load_program(context: &Context<'_, '_>, contract: &Contract) -> Outcome<Arc<Program>> {
     ensure(contract.is_enabled, Error::Disabled)?;
     context.charge(contract.load_work);
     compile(&context.get(&CODE, &contract.code).ok_or(Error::OverLimit)?)
 }
 
 /// Calls `run` with a prepaid work limit, and returns its result and the work used.
-fn within<T>(
+fn with_work_limit<T>(
     context: &mut Context<'_, '_>,
     limit: u64,
     run: impl FnOnce(&mut Context<'_, '_>) -> Outcome<T>,
@@ -83,15 +83,15 @@ pub(super) fn deploy(
             is_text(&name, MAX_NAME),
             "a contract's name has 1 to 64 bytes, without control characters",
         )?;
-        let input = input(context, arguments)?;
+        let input = join_arguments(context, arguments)?;
 
         let program = compile(&code)?;
         let module = &program.instrumented;
         context.charge(module.load_work);
-        let has = |name: &str| module.methods.iter().any(|method| method == name);
+        let has_method = |name: &str| module.methods.iter().any(|method| method == name);
         require(
             context,
-            has(INIT) || input.is_empty(),
+            has_method(INIT) || input.is_empty(),
             "the contract has no method `init`, so it takes no arguments",
         )?;
 
@@ -112,8 +112,8 @@ pub(super) fn deploy(
                 .collect(),
             load_work: module.load_work,
             is_enabled: true,
-            is_script: has("ballot")
-                && has("tally")
+            is_script: has_method("ballot")
+                && has_method("tally")
                 && module.imports.iter().all(|import| import.is_pure()),
             is_approved: false,
         };
@@ -144,13 +144,13 @@ pub(super) fn deploy(
             context,
             &contract,
             &program,
-            has(INIT).then_some(INIT),
+            has_method(INIT).then_some(INIT),
             &input,
             None,
         )
     };
 
-    within(context, deployment_work(&code), deploy).map(drop)
+    with_work_limit(context, deployment_work(&code), deploy).map(drop)
 }
 
 /// Returns the work that a call pays for. A nonzero limit counts as at least `WORK_UNIT`, because
@@ -172,7 +172,7 @@ pub(super) fn call_once(
     reference: &str,
 ) -> Outcome {
     let mut unpaid = call_work(limit);
-    let outcome = once(
+    let outcome = once_per_reference(
         context,
         reference,
         &body(CONTRACTS_MODULE, call),
@@ -192,8 +192,8 @@ pub(super) fn call_once(
 }
 
 fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64, reference: &str) -> Outcome {
-    let (output, work) = within(context, limit, |context| {
-        let input = input(context, &call.arguments)?;
+    let (output, work) = with_work_limit(context, limit, |context| {
+        let input = join_arguments(context, &call.arguments)?;
         let contract = Contract::load(context, call.contract)?;
         ensure(
             !members::is_frozen(context, &contract.owner),
@@ -204,7 +204,7 @@ fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64, reference: &st
             Error::UnknownMethod,
         )?;
 
-        let program = load(context, &contract)?;
+        let program = load_program(context, &contract)?;
         if let Some(funds) = call.funds {
             take_payment(context, &contract, funds, reference)?;
         }
@@ -269,7 +269,7 @@ pub(crate) fn run_script(
     limit: u64,
 ) -> Outcome<String> {
     let run = |context: &mut Context<'_, '_>| {
-        let program = load(context, script)?;
+        let program = load_program(context, script)?;
         host::run(
             context,
             script,
@@ -279,5 +279,5 @@ pub(crate) fn run_script(
             None,
         )
     };
-    Ok(within(context, limit, run)?.0)
+    Ok(with_work_limit(context, limit, run)?.0)
 }

@@ -23,7 +23,7 @@ const WRITE_WORK: u64 = 512;
 const ADDRESS_WORK: u64 = 64;
 
 /// The host side of one contract call.
-struct Ledger<'a, 'b, 'c> {
+struct ContractHost<'a, 'b, 'c> {
     context: &'a mut Context<'b, 'c>,
     contract: &'a Contract,
     caller: AccountId,
@@ -52,7 +52,7 @@ fn parse_units(text: &str) -> Outcome<u64> {
     text.parse().map_err(|_| Error::Trapped.into())
 }
 
-impl Ledger<'_, '_, '_> {
+impl ContractHost<'_, '_, '_> {
     fn account(&self, address: &str) -> Outcome<AccountId> {
         self.context.charge(ADDRESS_WORK);
         address.parse().map_err(|_| {
@@ -94,12 +94,12 @@ impl Ledger<'_, '_, '_> {
             .funds
             .filter(|funds| funds.asset == asset)
             .map_or(0, |funds| funds.units);
-        let of_caller = attached.saturating_sub(self.passed_on).min(units);
-        self.passed_on = self.passed_on.saturating_add(of_caller);
+        let from_caller = attached.saturating_sub(self.passed_on).min(units);
+        self.passed_on = self.passed_on.saturating_add(from_caller);
 
         for (payer, units) in [
-            (self.caller, of_caller),
-            (to, units.saturating_sub(of_caller)),
+            (self.caller, from_caller),
+            (to, units.saturating_sub(from_caller)),
         ] {
             if units > 0 {
                 payments::update(self.context, self.contract.id, payer, asset, |paid| {
@@ -209,7 +209,7 @@ impl Ledger<'_, '_, '_> {
     }
 }
 
-impl Host for Ledger<'_, '_, '_> {
+impl Host for ContractHost<'_, '_, '_> {
     fn charge(&mut self, work: u64) -> Result<u64, Stop> {
         self.context
             .charge(work)
@@ -236,7 +236,7 @@ pub(super) fn run(
 ) -> Outcome<String> {
     let caller = context.sender;
     context.as_pot(&contract.id.to_string(), |context| {
-        let mut ledger = Ledger {
+        let mut host = ContractHost {
             context,
             contract,
             caller,
@@ -247,14 +247,10 @@ pub(super) fn run(
             outcome: Ok(String::new()),
         };
 
-        let has_returned = program.run(method, &mut ledger).result.is_ok();
-        let output = ledger.outcome?;
+        let has_returned = program.run(method, &mut host).result.is_ok();
+        let output = host.outcome?;
         ensure(has_returned, Error::Trapped)?;
         // Otherwise a payment in the wrong asset, or to the wrong method, would be lost.
-        ensure(
-            funds.is_none() || ledger.has_seen_funds,
-            Error::UnwantedFunds,
-        )
-        .map(|()| output)
+        ensure(funds.is_none() || host.has_seen_funds, Error::UnwantedFunds).map(|()| output)
     })
 }

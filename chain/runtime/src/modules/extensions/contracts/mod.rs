@@ -61,7 +61,7 @@ impl Module for Contracts {
                 contract,
                 to,
                 funds,
-            } => payments::give_back(context, contract, to, funds),
+            } => payments::refund_payer(context, contract, to, funds),
             Act::Release {
                 contract,
                 to,

@@ -90,7 +90,7 @@ pub(super) fn stop(context: &mut Context<'_, '_>, id: u32) -> Outcome {
 }
 
 /// Lets the owner refund a payer from a disabled contract, up to the payer's share of the balance.
-pub(super) fn give_back(
+pub(super) fn refund_payer(
     context: &mut Context<'_, '_>,
     id: u32,
     to: AccountId,

@@ -3,11 +3,11 @@
 use super::Contracts;
 use super::payments::{PAYMENTS, TOTALS, returnable};
 use super::{Act, CONTRACTS, Funds, account_of};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Contracts {
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         // A contract may have spent any part of a payment, so the audit skips these positions.
         let Some(owner) = listing.owner() else {
             return Ok(());

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_checksum_of_eip_55_is_written_and_checked() {
+    fn eip_55_checksum_is_written_and_checked() {
         let text = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
         for form in [
             text.into(),

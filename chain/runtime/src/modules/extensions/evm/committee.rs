@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 use super::address::EvmAddress;
 use super::error::Error;
 use super::state::{
-    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, OPEN, Progress,
-    Signatory, TRANSFERS, Token, VOTES, Vote, quorum,
+    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, OPEN_TRANSFERS,
+    Progress, Signatory, TRANSFERS, Token, VOTES, Vote, quorum,
 };
 use super::transfers;
 use crate::modules::prelude::*;
-use crate::wmall::listed;
+use crate::wmall::listed_wmall;
 
 const SIGNATURE_BYTES: usize = 65;
 /// Maximum ratio of the daily limit to the minimum. It bounds the open transfers.
-const MAX_PER_DAY: u64 = 10_000;
+const MAX_TRANSFERS_PER_DAY: u64 = 10_000;
 
 /// Whether anyone could still make the token accept the next committee.
 fn is_handing_over(context: &Context<'_, '_>, bridge: &Bridge) -> bool {
@@ -32,7 +32,7 @@ fn is_handing_over(context: &Context<'_, '_>, bridge: &Bridge) -> bool {
 }
 
 pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mandate) -> Outcome {
-    listed(context)?;
+    listed_wmall(context)?;
     let mut bridge = context
         .get(&BRIDGE, &())
         .filter(|bridge| bridge.mandate.is_some())
@@ -78,7 +78,8 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
         daily_limit,
         ..
     } = &mandate;
-    let is_bounded = (*minimum.max(&1)..=minimum.saturating_mul(MAX_PER_DAY)).contains(daily_limit);
+    let is_bounded =
+        (*minimum.max(&1)..=minimum.saturating_mul(MAX_TRANSFERS_PER_DAY)).contains(daily_limit);
     require(
         context,
         is_bounded,
@@ -135,12 +136,12 @@ pub(super) fn pause(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outco
 fn has_frozen_sender(context: &Context<'_, '_>, id: &TransactionId) -> bool {
     let open = context
         .get(&TRANSFERS, id)
-        .and_then(|transfer| context.get(&OPEN, &Position(transfer.number.into())));
+        .and_then(|transfer| context.get(&OPEN_TRANSFERS, &Position(transfer.number.into())));
     open.is_some_and(|(_, sender)| context.is_suspended(&sender))
 }
 
 /// Returns the committee that decides on an attestation, or `None` if the attestation does not apply now.
-fn deciders<'a>(
+fn deciding_committee<'a>(
     context: &Context<'_, '_>,
     bridge: &'a Bridge,
     attestation: &Attestation,
@@ -187,7 +188,7 @@ fn deciders<'a>(
 fn vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Attestation) -> bool {
     let signer = context.sender;
     let Some(mandate) =
-        deciders(context, bridge, attestation).filter(|mandate| mandate.has(&signer))
+        deciding_committee(context, bridge, attestation).filter(|mandate| mandate.has(&signer))
     else {
         return false;
     };

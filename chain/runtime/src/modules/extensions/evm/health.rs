@@ -1,6 +1,6 @@
 //! Finds the problems of the bridge and the vaults that the ledger can see.
 
-use super::state::{BRIDGE, OPEN, REPORTS, TRANSFERS, VAULTS, WAITING};
+use super::state::{BRIDGE, OPEN_TRANSFERS, REPORTS, TRANSFERS, VAULTS, WAITING_BURNS};
 use crate::members::{MEMBERS, Status};
 use crate::modules::prelude::*;
 use crate::reserve::{DEADLINE, WITHDRAWALS};
@@ -40,12 +40,12 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
             )
         }));
 
-        let waiting = page(state, &WAITING, 0..=u64::MAX.into(), 1)?
+        let waiting = page(state, &WAITING_BURNS, 0..=u64::MAX.into(), 1)?
             .pop()
             .filter(|at_ms| age(*at_ms) > DAY_MS + STUCK_MS);
         found.extend(waiting.map(|_| "a burn has waited for its release for over a day".into()));
 
-        for (id, _) in page(state, &OPEN, 0..=u64::MAX.into(), 1)? {
+        for (id, _) in page(state, &OPEN_TRANSFERS, 0..=u64::MAX.into(), 1)? {
             let stuck = state
                 .get(&TRANSFERS, &id)?
                 .filter(|transfer| age(transfer.sent_ms) > STUCK_MS);

@@ -22,10 +22,10 @@ pub use self::state::{
     Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Outbound,
     Progress, Signatory, TRANSFERS, Token, VAULTS, Vault, VaultQuote, Vote, quorum,
 };
-use self::state::{LOCKED, OPEN, REPORTS};
+use self::state::{LOCKED, OPEN_TRANSFERS, REPORTS};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
-use crate::payments::once;
+use crate::payments::once_per_reference;
 use crate::reserve::PAYOUT_COUNTS;
 use crate::wmall::WMALL;
 
@@ -43,7 +43,7 @@ fn open_vault(
         "a price has at most 18 decimals",
     )?;
 
-    let gateway = members::active(context, &context.sender, Role::Gateway)?;
+    let gateway = members::active_member(context, &context.sender, Role::Gateway)?;
     let at = Position(gateway.id.into());
     // A second vault would not know which payouts the first has made.
     ensure(context.get(&VAULTS, &at).is_none(), Error::HasVault)?;
@@ -111,7 +111,7 @@ impl Module for Evm {
                 units,
                 timeout_s,
                 ref reference,
-            } => once(context, reference, &act.body(), |context| {
+            } => once_per_reference(context, reference, &act.body(), |context| {
                 transfers::send(context, to, units, timeout_s)
             }),
             Act::Attest(all) => transfers::update(context, |context, bridge| {
@@ -161,7 +161,7 @@ impl Module for Evm {
             return Ok(None);
         };
 
-        let open = all(state, &OPEN)?
+        let open = all(state, &OPEN_TRANSFERS)?
             .into_iter()
             .map(|(id, _)| state.get(&TRANSFERS, &id))
             .collect::<Read<Vec<_>>>()?;

@@ -2,18 +2,18 @@
 
 use super::Evm;
 use super::TRANSFERS;
-use super::state::{LOCKED, OPEN};
-use crate::framework::positions::Listing;
+use super::state::{LOCKED, OPEN_TRANSFERS};
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::wmall::WMALL;
 
 impl Positions for Evm {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(LOCKED, "the EVM bridge")];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
 
-        for (_, (id, sender)) in listing.scan_all(&OPEN)? {
+        for (_, (id, sender)) in listing.scan_all(&OPEN_TRANSFERS)? {
             let Some((transfer, wmall)) = state.get(&TRANSFERS, &id)?.zip(state.get(&WMALL, &())?)
             else {
                 continue;

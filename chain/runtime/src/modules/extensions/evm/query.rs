@@ -2,7 +2,8 @@
 
 use super::health::problems;
 use super::state::{
-    BRIDGE, Bridge, MAX_ATTESTATIONS, Matter, OPEN, Outbound, TRANSFERS, VAULTS, VOTES, Vault, Vote,
+    BRIDGE, Bridge, MAX_ATTESTATIONS, Matter, OPEN_TRANSFERS, Outbound, TRANSFERS, VAULTS, VOTES,
+    Vault, Vote,
 };
 use crate::modules::prelude::*;
 
@@ -76,7 +77,7 @@ impl ModuleQuery for Query {
 
                 for (id, sender) in page(
                     state,
-                    &OPEN,
+                    &OPEN_TRANSFERS,
                     from.into()..=u64::MAX.into(),
                     MAX_ATTESTATIONS,
                 )? {

@@ -17,9 +17,10 @@ pub const BURNS: Table<u64, Burn> = Table::new(EVM_MODULE, "burns");
 /// The stablecoin vaults, by the member id of their gateway.
 pub const VAULTS: Table<Position, Vault> = Table::new(EVM_MODULE, "vaults");
 /// The id and the sender of each open transfer, by its number.
-pub(super) const OPEN: Table<Position, (TransactionId, AccountId)> = Table::new(EVM_MODULE, "open");
+pub(super) const OPEN_TRANSFERS: Table<Position, (TransactionId, AccountId)> =
+    Table::new(EVM_MODULE, "open");
 /// The confirmation time of each burn that is not fully released, by the burn's number.
-pub(super) const WAITING: Table<Position, u64> = Table::new(EVM_MODULE, "waiting");
+pub(super) const WAITING_BURNS: Table<Position, u64> = Table::new(EVM_MODULE, "waiting");
 pub(super) const VOTES: Table<Matter, Vec<Vote>> = Table::new(EVM_MODULE, "votes");
 /// The time of each signer's and vault gateway's last report, and whether it was healthy.
 pub(super) const REPORTS: Table<AccountId, (u64, bool)> = Table::new(EVM_MODULE, "reports");

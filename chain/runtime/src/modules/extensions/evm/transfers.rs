@@ -3,12 +3,12 @@
 use super::address::EvmAddress;
 use super::error::Error;
 use super::state::{
-    BRIDGE, BURNS, Bridge, Burn, LOCKED, Matter, OPEN, Outbound, Progress, TRANSFERS, VOTES,
-    WAITING,
+    BRIDGE, BURNS, Bridge, Burn, LOCKED, Matter, OPEN_TRANSFERS, Outbound, Progress, TRANSFERS,
+    VOTES, WAITING_BURNS,
 };
 use crate::members;
 use crate::modules::prelude::*;
-use crate::wmall::{in_wmall, listed};
+use crate::wmall::{in_wmall, listed_wmall};
 
 /// Maximum number of burns that one step releases.
 const MAX_RELEASES: usize = 64;
@@ -36,7 +36,7 @@ pub(super) fn update(
 ) -> Outcome {
     let mut bridge = load(context)?;
     change(context, &mut bridge)?;
-    release(context, &mut bridge)?;
+    release_burns(context, &mut bridge)?;
     context.put(&BRIDGE, &(), &bridge);
     Ok(())
 }
@@ -73,7 +73,7 @@ pub(super) fn send(
 
     let sender = context.sender;
     let locked = context.pot(LOCKED);
-    pay(context, &sender, &locked, listed(context)?, units)?;
+    pay(context, &sender, &locked, listed_wmall(context)?, units)?;
 
     let transfer = Outbound {
         id: context.id,
@@ -86,7 +86,7 @@ pub(super) fn send(
     };
     context.put(&TRANSFERS, &transfer.id, &transfer);
     context.put(
-        &OPEN,
+        &OPEN_TRANSFERS,
         &Position(transfer.number.into()),
         &(transfer.id, sender),
     );
@@ -106,9 +106,9 @@ pub(super) fn close(
 ) -> Outcome {
     let transfer = context.get(&TRANSFERS, &id).ok_or(Code::Malformed)?;
     let at = Position(transfer.number.into());
-    let (_, sender) = context.get(&OPEN, &at).ok_or(Code::Malformed)?;
+    let (_, sender) = context.get(&OPEN_TRANSFERS, &at).ok_or(Code::Malformed)?;
 
-    context.delete(&OPEN, &at);
+    context.delete(&OPEN_TRANSFERS, &at);
     context.delete(&VOTES, &Matter::Approval(id));
     context.put(
         &TRANSFERS,
@@ -130,7 +130,13 @@ pub(super) fn close(
         bridge.sent_today = bridge.sent_today.saturating_sub(transfer.units);
     }
     let locked = context.pot(LOCKED);
-    pay(context, &locked, &sender, listed(context)?, transfer.units)
+    pay(
+        context,
+        &locked,
+        &sender,
+        listed_wmall(context)?,
+        transfer.units,
+    )
 }
 
 pub(super) fn cover(context: &mut Context<'_, '_>, bridge: &mut Bridge, units: u64) -> Outcome {
@@ -140,7 +146,7 @@ pub(super) fn cover(context: &mut Context<'_, '_>, bridge: &mut Bridge, units: u
     bridge.minted = add(bridge.minted, units)?;
     let sender = context.sender;
     let locked = context.pot(LOCKED);
-    pay(context, &sender, &locked, listed(context)?, units)
+    pay(context, &sender, &locked, listed_wmall(context)?, units)
 }
 
 /// Records a burn. If no account can have the recipient's id, the WMALL stays locked.
@@ -152,7 +158,9 @@ pub(super) fn confirm_burn(
 ) {
     context.put(&BURNS, &number, &burn);
     if context.check_account(&burn.to).is_ok() {
-        context.put(&WAITING, &Position(number.into()), &{ context.time.0 });
+        context.put(&WAITING_BURNS, &Position(number.into()), &{
+            context.time.0
+        });
     }
 
     while context.get(&BURNS, &bridge.next_burn).is_some() {
@@ -161,13 +169,13 @@ pub(super) fn confirm_burn(
 }
 
 /// Pays the waiting burns in order, up to the daily limit. It never pays from open transfers, which may be refunded.
-fn release(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
+fn release_burns(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
     let Some(limit) = bridge.open_mandate().map(|mandate| mandate.daily_limit) else {
         return Ok(());
     };
 
-    let waiting = context.scan(&WAITING, 0..=u64::MAX.into(), MAX_RELEASES);
-    let mut again_ms = (waiting.len() == MAX_RELEASES).then_some(context.time.0);
+    let waiting = context.scan(&WAITING_BURNS, 0..=u64::MAX.into(), MAX_RELEASES);
+    let mut retry_at_ms = (waiting.len() == MAX_RELEASES).then_some(context.time.0);
     for (at, _) in waiting {
         let number = at.0 as u64;
         let mut burn = context.get(&BURNS, &number).ok_or(Code::Malformed)?;
@@ -176,8 +184,8 @@ fn release(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
             .min(bridge.minted.saturating_sub(bridge.released));
         if let units @ 1.. = burn.units.saturating_sub(burn.released).min(room) {
             let locked = context.pot(LOCKED);
-            pay(context, &locked, &burn.to, listed(context)?, units)?;
-            members::refill(context, burn.to)?;
+            pay(context, &locked, &burn.to, listed_wmall(context)?, units)?;
+            members::refill_allowance(context, burn.to)?;
             for total in [
                 &mut burn.released,
                 &mut bridge.released,
@@ -189,13 +197,13 @@ fn release(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
         }
 
         if burn.released < burn.units {
-            again_ms = Some(add(bridge.day, 1)?.saturating_mul(DAY_MS));
+            retry_at_ms = Some(add(bridge.day, 1)?.saturating_mul(DAY_MS));
             break;
         }
-        context.delete(&WAITING, &at);
+        context.delete(&WAITING_BURNS, &at);
     }
 
-    if let Some(at) = again_ms.map(Time) {
+    if let Some(at) = retry_at_ms.map(Time) {
         context.cancel_named(Priority::System, at, &());
         context.schedule_named(Priority::System, at, &(), Vec::new());
     }

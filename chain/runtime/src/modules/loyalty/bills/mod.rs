@@ -76,7 +76,7 @@ impl Module for Bills {
         if bill.in_points {
             points::redeem_for_bill(context, &merchant, units)?;
         } else {
-            members::active(context, &merchant, members::Role::Merchant)?;
+            members::active_member(context, &merchant, members::Role::Merchant)?;
             mall::sell_all(context, convert)?;
             pay(context, &payer, &merchant, point::point(context)?, units)?;
         }

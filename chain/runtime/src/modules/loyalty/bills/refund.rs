@@ -114,6 +114,6 @@ pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund
         return Refund::pay(context, &payer, units);
     }
     settlement::check_standing(context, &merchant)?;
-    members::spend(context, &bill.merchant, units)?;
+    members::charge_daily_limit(context, &bill.merchant, units)?;
     points::award_purchase(context, &bill.merchant, &payer, units)
 }

@@ -5,7 +5,7 @@ use super::error::Error;
 use super::market::Market;
 use super::parameters::CUT_NOTICE;
 use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
-use super::rate::{CUTS, Cut};
+use super::rate::{CUTS, RateCut};
 use super::rate::{FeeMode, PRICES, Posted, RATES, Rate};
 use crate::growth::count_fee;
 use crate::members::{self, Right};
@@ -92,10 +92,14 @@ impl Market {
     }
 
     /// Sells the sender's points, and returns the proceeds. It emits no event, so that the mall can use it.
-    pub(crate) fn take(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<Proceeds> {
+    pub(crate) fn sell_without_event(
+        &self,
+        context: &mut Context<'_, '_>,
+        units: u64,
+    ) -> Outcome<Proceeds> {
         let mut value = self.price(BPS).proceeds(units).ok_or(Code::Overflow)?;
         let mut point = self.bid().proceeds(units).ok_or(Code::Overflow)?;
-        let refund = settlement::refund_instead(context, self, units, value)?;
+        let refund = settlement::fallback_refund(context, self, units, value)?;
         if let Some(paid) = refund {
             point = portion(point, paid, value);
             value = paid;
@@ -125,7 +129,7 @@ impl Market {
     }
 
     pub(super) fn sell(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<Proceeds> {
-        let proceeds = self.take(context, units)?;
+        let proceeds = self.sell_without_event(context, units)?;
         emit(
             context,
             NAME,
@@ -232,7 +236,7 @@ pub(super) fn post_price(
         &rule,
     )?;
 
-    let from = |from_ms: u64| Posted {
+    let posted_from = |from_ms: u64| Posted {
         price,
         from_ms,
         until_ms: from_ms.saturating_add(valid_for_ms),
@@ -240,7 +244,7 @@ pub(super) fn post_price(
     let Some(mut rate) = rate else {
         return Ok(Rate {
             mode: FeeMode::Settled,
-            current: from(now_ms),
+            current: posted_from(now_ms),
             next: None,
             recent: Vec::new(),
         });
@@ -250,7 +254,7 @@ pub(super) fn post_price(
         record_cut(context, merchant, rate.at(now_ms).price, price);
     }
     rate.post(
-        from(after(context, &DELAY)),
+        posted_from(deadline_after(context, &DELAY)),
         now_ms,
         context.parameter(&MAX_CHANGE),
     )?;
@@ -268,7 +272,7 @@ fn record_cut(context: &mut Context<'_, '_>, merchant: &AccountId, old_price: u6
         .get(&CUTS, merchant)
         .filter(|cut| at_ms < cut.at_ms.saturating_add(notice_ms));
     let from_price = recent.map_or(old_price, |cut| cut.from_price.max(old_price));
-    context.put(&CUTS, merchant, &Cut { from_price, at_ms });
+    context.put(&CUTS, merchant, &RateCut { from_price, at_ms });
 }
 
 pub(super) fn convert(

@@ -42,7 +42,7 @@ impl Market {
 
     /// Returns the market at a time, even if its rate is stale.
     pub(crate) fn read(
-        state: &impl Source,
+        state: &impl StateSource,
         merchant: &AccountId,
         now_ms: u64,
     ) -> Read<Option<Self>> {

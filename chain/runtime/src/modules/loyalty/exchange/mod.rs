@@ -19,7 +19,7 @@ use self::query::Query;
 pub(crate) use self::rate::as_price;
 pub use self::rate::{FeeMode, PRICE_DECIMALS, PRICES, Posted, Price, RATES, Rate};
 use crate::modules::prelude::*;
-use crate::payments::once;
+use crate::payments::once_per_reference;
 use crate::point::in_point;
 
 pub(crate) struct Exchange;
@@ -69,7 +69,7 @@ impl Module for Exchange {
                 units,
                 reference,
                 ..
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 let proceeds = Market::open(context, &merchant, false)?.sell(context, units)?;
                 proceeds.within_limit(context, proceeds.point >= limit)
             }),
@@ -78,7 +78,7 @@ impl Module for Exchange {
                 units,
                 reference,
                 ..
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 within_limit(Market::open(context, &merchant, true)?.buy(context, units)? <= limit)
             }),
             Act::Convert {
@@ -87,7 +87,7 @@ impl Module for Exchange {
                 units,
                 reference,
                 ..
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 convert(context, &from, &to, units, limit)
             }),
         }

@@ -4,17 +4,21 @@ use super::Exchange;
 use super::parameters::CUT_NOTICE;
 use super::rate::{CUTS, as_price};
 use super::{Price, RATES};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::points::PROGRAMS;
 
 impl Positions for Exchange {
-    fn list(_: &mut Listing<'_>) -> Read<()> {
+    fn list(_: &mut PositionCollector<'_>) -> Read<()> {
         Ok(())
     }
 
-    fn debt(state: &impl Source, account: &AccountId, now_ms: u64) -> Read<Option<OpenPosition>> {
+    fn debt(
+        state: &impl StateSource,
+        account: &AccountId,
+        now_ms: u64,
+    ) -> Read<Option<OpenPosition>> {
         let Some(cut) = state.entry(&CUTS, account)? else {
             return Ok(None);
         };

@@ -7,11 +7,11 @@ use crate::point::POINT_DECIMALS;
 /// The rate of each merchant.
 pub const RATES: Table<AccountId, Rate> = Table::new(EXCHANGE_MODULE, "rates");
 /// The latest cuts of each merchant's rate. Needs protocol 5.
-pub(super) const CUTS: Table<AccountId, Cut> = Table::new(EXCHANGE_MODULE, "cuts");
+pub(super) const CUTS: Table<AccountId, RateCut> = Table::new(EXCHANGE_MODULE, "cuts");
 
 /// A series of cuts, each within `exchange.cut_notice_s` of the one before.
 #[derive(Encode, Decode)]
-pub(super) struct Cut {
+pub(super) struct RateCut {
     /// The highest price from which the rate was cut.
     pub(super) from_price: u64,
     /// The time of the last cut.

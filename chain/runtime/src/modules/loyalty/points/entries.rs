@@ -1,11 +1,11 @@
 //! Records a till's awards, reversals and redemptions, each once.
 
 use super::error::Error;
-use super::links::on_other_card;
+use super::links::other_card_balance;
 use super::pending::{self, Sale};
 use super::state::{
     CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, NAME, PENDING, PROGRAMS,
-    Program, Recorded, Totals, program,
+    Program, ProgramTotals, Recorded, program,
 };
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
@@ -182,14 +182,14 @@ pub(super) fn apply(
             crate::settlement::trim_cover(context, program.merchant, wallet, moved, |context| {
                 let on_cards = card
                     .balance
-                    .saturating_add(on_other_card(context, asset, wallet, customer));
+                    .saturating_add(other_card_balance(context, asset, wallet, customer));
                 context
                     .holding(&wallet, asset)
                     .balance
                     .saturating_add(on_cards)
             })?;
         }
-        Totals::update(context, &program.merchant, |totals| {
+        ProgramTotals::update(context, &program.merchant, |totals| {
             let total = match change {
                 Change::Award { .. } => &mut totals.awarded,
                 Change::Redeem { .. } => &mut totals.redeemed,
@@ -298,7 +298,7 @@ pub(super) fn record(
     if program != before {
         context.put(&PROGRAMS, merchant, &program);
     }
-    members::spend(context, merchant, moved)
+    members::charge_daily_limit(context, merchant, moved)
 }
 
 /// Whether a change is the one that was recorded first, for a member number under another secret.
@@ -318,7 +318,7 @@ fn repeats(context: &Context<'_, '_>, asset: AssetId, change: &Change, first: &R
     };
     let given = Customer::Member(std::mem::replace(member, earlier));
     given.current(context, asset) == first.customer.current(context, asset)
-        && crate::payments::content_of(&change) == first.content
+        && crate::payments::content_hash(&change) == first.content
 }
 
 /// Issues what is left of a pending award.
@@ -327,7 +327,7 @@ pub(super) fn release(context: &mut Context<'_, '_>, sale: &Sale) -> Outcome {
         .check_not_frozen(context)
         .is_err()
     {
-        pending::wait(context, sale, DAY_MS);
+        pending::schedule_release(context, sale, DAY_MS);
         return Ok(());
     }
     let Recorded {
@@ -338,7 +338,7 @@ pub(super) fn release(context: &mut Context<'_, '_>, sale: &Sale) -> Outcome {
     let units = reversible.unwrap_or(0);
     let mut program = program(context, &sale.0)?;
     context.delete(&PENDING, sale);
-    pending::count(context, &program, customer, |before| {
+    pending::update_units(context, &program, customer, |before| {
         before.saturating_sub(units)
     });
     apply(

@@ -6,8 +6,8 @@ use super::entries::MAX_ENTRIES;
 use super::error::Error;
 use super::state::{
     CARDS, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS,
-    MOVED, MOVED_UNDER, MemberId, MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program, ROTATIONS,
-    Recorded, Totals, predecessor_count, program,
+    MOVED, MOVED_UNDER, MemberId, MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program,
+    ProgramTotals, ROTATIONS, Recorded, predecessor_count, program,
 };
 use super::{entries, links};
 use crate::members::{self, Role};
@@ -85,7 +85,7 @@ pub(crate) fn take_back(
     )?;
 
     crate::settlement::trim_cover(context, merchant.account, from, burnt, |context| {
-        let on_card = links::on_other_card(context, asset, from, Customer::Account(from));
+        let on_card = links::other_card_balance(context, asset, from, Customer::Account(from));
         context
             .holding(&from, asset)
             .balance
@@ -179,13 +179,13 @@ fn reverse_purchase(
 ) -> Outcome {
     let mut program = program(context, merchant)?;
     let asset = program.asset;
-    let before = context.supply(asset)?;
+    let supply_before = context.supply(asset)?;
     let debt = Card::update(context, &mut program, &customer, |context, card| {
         entries::reverse(context, card, asset, customer, units).map(|()| card.debt)
     })?;
 
-    let burnt = before.saturating_sub(context.supply(asset)?);
-    Totals::update(context, merchant, |totals| {
+    let burnt = supply_before.saturating_sub(context.supply(asset)?);
+    ProgramTotals::update(context, merchant, |totals| {
         totals.reversed = totals.reversed.wrapping_add(burnt)
     });
     context.put(&PROGRAMS, merchant, &program);
@@ -209,7 +209,7 @@ pub(super) fn create(
     decimals: u8,
     fingerprint: [u8; 32],
 ) -> Outcome {
-    let merchant = members::active(context, &context.sender, Role::Merchant)?.account;
+    let merchant = members::active_member(context, &context.sender, Role::Merchant)?.account;
     ensure(program(context, &merchant).is_err(), Error::HasPoints)?;
     let rule =
         "points need a name of 1 to 32 bytes without control characters, and at most 8 decimals";
@@ -257,7 +257,7 @@ pub(super) fn burn_redeemed(
 ) -> Outcome {
     let holder = context.sender;
     context.burn(&holder, program(context, merchant)?.asset, units)?;
-    Totals::update(context, merchant, |totals| {
+    ProgramTotals::update(context, merchant, |totals| {
         totals.redeemed = totals.redeemed.wrapping_add(units)
     });
     Ok(())
@@ -289,7 +289,7 @@ pub(super) fn set_pending(context: &mut Context<'_, '_>, seconds: u32) -> Outcom
         u64::from(seconds) <= 366 * DAY_S,
         "awards stay pending for at most 366 days",
     )?;
-    Totals::update(context, &merchant, |totals| totals.pending_s = seconds);
+    ProgramTotals::update(context, &merchant, |totals| totals.pending_s = seconds);
     Ok(())
 }
 

@@ -36,7 +36,7 @@ pub(super) fn offer(
     )?;
 
     // The offer hands over the balance, which therefore counts against a till's limit.
-    members::spend(context, merchant, balance)
+    members::charge_daily_limit(context, merchant, balance)
 }
 
 /// Accepts the offer to the sender, if there is one, and moves the balance of the linked number to the sender.
@@ -110,7 +110,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
 }
 
 /// Moves points from the sender back to its member number. Bought points keep their cover.
-pub(super) fn give_back(
+pub(super) fn return_to_card(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     units: u64,
@@ -141,7 +141,7 @@ pub(super) fn give_back(
 }
 
 /// Returns the points on the card that is linked to `wallet`, unless that is the card of `customer`.
-pub(super) fn on_other_card(
+pub(super) fn other_card_balance(
     context: &Context<'_, '_>,
     asset: AssetId,
     wallet: AccountId,

@@ -25,9 +25,9 @@ pub use self::state::{
     MEMBER_TOTALS, MERCHANTS, MemberId, MemberTotals, PENDING_UNITS, PROGRAMS, Program, Recorded,
     members_account,
 };
-pub(crate) use self::state::{TOTALS, Totals};
+pub(crate) use self::state::{ProgramTotals, TOTALS};
 use crate::modules::prelude::*;
-use crate::payments::{REFERENCE_RULE, once};
+use crate::payments::{REFERENCE_RULE, once_per_reference};
 
 pub(crate) struct Points;
 
@@ -63,7 +63,7 @@ impl Module for Points {
                 ref reference,
             } => {
                 require(context, !reference.is_empty(), REFERENCE_RULE)?;
-                once(context, reference, &act.body(), |context| {
+                once_per_reference(context, reference, &act.body(), |context| {
                     execute::redeem(context, &merchant, units)
                 })
             }
@@ -85,8 +85,8 @@ impl Module for Points {
                 merchant,
                 units,
                 ref reference,
-            } => once(context, reference, &act.body(), |context| {
-                links::give_back(context, &merchant, units)
+            } => once_per_reference(context, reference, &act.body(), |context| {
+                links::return_to_card(context, &merchant, units)
             }),
         }
     }
@@ -131,12 +131,12 @@ impl Module for Points {
                 )));
             }
 
-            let of_members = state
+            let member_totals = state
                 .get(&MEMBER_TOTALS, &MemberTotals::position(asset))?
                 .unwrap_or_default();
-            if of_members.debt > debt
-                || u128::from(of_members.pending) > pending
-                || of_members.links > links
+            if member_totals.debt > debt
+                || u128::from(member_totals.pending) > pending
+                || member_totals.links > links
             {
                 return Ok(Some(format!(
                     "the totals of the member numbers of asset {asset} are too high"

@@ -1,7 +1,7 @@
 //! Awards that wait for the end of a return period. Their points are issued only then.
 
 use super::state::{
-    Customer, ENTRIES, MemberTotals, PENDING, PENDING_UNITS, Program, TOTALS, Totals,
+    Customer, ENTRIES, MemberTotals, PENDING, PENDING_UNITS, Program, ProgramTotals, TOTALS,
 };
 use crate::modules::prelude::*;
 
@@ -9,7 +9,7 @@ use crate::modules::prelude::*;
 pub(super) type Sale = (AccountId, String);
 
 /// Applies `change` to a customer's pending units, and to the totals that include them.
-pub(super) fn count(
+pub(super) fn update_units(
     context: &mut Context<'_, '_>,
     program: &Program,
     customer: Customer,
@@ -23,7 +23,7 @@ pub(super) fn count(
         units => context.put(&PENDING_UNITS, &at, &units),
     }
 
-    Totals::update(context, &program.merchant, |totals| {
+    ProgramTotals::update(context, &program.merchant, |totals| {
         totals.pending = change(totals.pending)
     });
     if let Customer::Member(_) = customer {
@@ -34,10 +34,10 @@ pub(super) fn count(
 }
 
 /// Schedules the release of a sale's pending award, `delay_ms` from now.
-pub(super) fn wait(context: &mut Context<'_, '_>, sale: &Sale, ms: u64) {
-    let at = context.time.plus(ms);
+pub(super) fn schedule_release(context: &mut Context<'_, '_>, sale: &Sale, delay_ms: u64) {
+    let at = context.time.plus(delay_ms);
     context.put(&PENDING, sale, &at.0);
-    Totals::update(context, &sale.0, |totals| {
+    ProgramTotals::update(context, &sale.0, |totals| {
         totals.last_release_ms = totals.last_release_ms.max(at.0)
     });
     context.schedule_named(Priority::User, at, sale, encode(sale));
@@ -68,10 +68,10 @@ pub(super) fn defer(
         context.appoint(account);
     }
 
-    count(context, program, customer, |before| {
+    update_units(context, program, customer, |before| {
         before.saturating_add(units)
     });
-    wait(
+    schedule_release(
         context,
         sale,
         u64::from(totals.pending_s).saturating_mul(1000),
@@ -96,7 +96,7 @@ pub(super) fn reduce(
         return false;
     };
 
-    count(context, program, customer, |before| {
+    update_units(context, program, customer, |before| {
         before.saturating_sub(units)
     });
     if context

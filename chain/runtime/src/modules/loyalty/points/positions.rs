@@ -3,13 +3,13 @@
 use super::Points;
 use super::state::CUSTODY;
 use super::{Act, CARDS, Customer, MERCHANTS, PENDING_UNITS, members_account, query};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Points {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(CUSTODY, "the member numbers")];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         // Most member numbers have no account, so the module's invariant audits them instead.
         let Some(owner) = listing.owner() else {
             return Ok(());
@@ -25,7 +25,7 @@ impl Positions for Points {
                 listing.add_unaudited(owner, OpenPosition::new(description, asset, units));
             }
 
-            if let Some(member) = query::link(state, &merchant, owner)? {
+            if let Some(member) = query::linked_member(state, &merchant, owner)? {
                 let card = state
                     .get(&CARDS, &Customer::Member(member).position(asset))?
                     .unwrap_or_default();

@@ -93,7 +93,9 @@ impl ModuleQuery for Query {
                 let height = |(chain, height)| if chain == current { height } else { 0 };
                 Response::Rotation(state.get(&ROTATIONS, &merchant)?.map(height))
             }
-            Self::Link { merchant, account } => Response::Link(link(state, &merchant, account)?),
+            Self::Link { merchant, account } => {
+                Response::Link(linked_member(state, &merchant, account)?)
+            }
             Self::Entry {
                 merchant,
                 reference,
@@ -103,7 +105,7 @@ impl ModuleQuery for Query {
 }
 
 /// Returns the member number linked to a wallet, under the merchant's current secret.
-pub(super) fn link(
+pub(super) fn linked_member(
     state: Reader<'_>,
     merchant: &AccountId,
     account: AccountId,

@@ -4,7 +4,7 @@ use wmall_ledger::TableKey;
 
 use super::error::Error;
 use crate::modules::prelude::*;
-use crate::payments::content_of;
+use crate::payments::content_hash;
 
 /// The points of each merchant.
 pub const PROGRAMS: Table<AccountId, Program> = Table::new(POINTS_MODULE, "programs");
@@ -202,7 +202,7 @@ pub struct Entry {
 impl Entry {
     /// Returns the hash that a retry must match.
     pub fn content(&self) -> [u8; 32] {
-        content_of(&self.change)
+        content_hash(&self.change)
     }
 }
 
@@ -268,7 +268,7 @@ pub fn members_account() -> AccountId {
 }
 
 /// The totals and settings of each merchant, from protocol 4 on.
-pub(crate) const TOTALS: Table<AccountId, Totals> = Table::new(POINTS_MODULE, "totals");
+pub(crate) const TOTALS: Table<AccountId, ProgramTotals> = Table::new(POINTS_MODULE, "totals");
 /// The time at which each pending award is issued, by merchant and reference.
 pub(super) const PENDING: Table<(AccountId, String), u64> = Table::new(POINTS_MODULE, "pending");
 /// The pending units of each customer, at the position of its card.
@@ -282,14 +282,14 @@ pub(super) const MOVED_UNDER: Table<(AssetId, MemberId), [u8; 32]> =
 pub(super) const ROTATIONS: Table<AccountId, (u64, u64)> = Table::new(POINTS_MODULE, "rotations");
 
 /// Returns the number of the chain's predecessors. Heights start again after each.
-pub(super) fn predecessor_count(state: &impl Source) -> Read<u64> {
+pub(super) fn predecessor_count(state: &impl StateSource) -> Read<u64> {
     let all = state.entry(&wmall_ledger::PREDECESSORS, &())?;
     Ok(all.map_or(0, |all| all.len() as u64))
 }
 
 /// A merchant's running totals, and its pending period.
 #[derive(Clone, Copy, Default, Encode, Decode)]
-pub(crate) struct Totals {
+pub(crate) struct ProgramTotals {
     /// How long new awards stay pending. With 0, they are issued at once.
     pub(crate) pending_s: u32,
     /// The units of all pending awards.
@@ -302,7 +302,7 @@ pub(crate) struct Totals {
     pub(crate) redeemed: u64,
 }
 
-impl Totals {
+impl ProgramTotals {
     pub(super) fn update(
         context: &mut Context<'_, '_>,
         merchant: &AccountId,

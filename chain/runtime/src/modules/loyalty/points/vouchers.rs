@@ -3,11 +3,12 @@
 use super::error::Error;
 use super::pending::{self, Sale};
 use super::state::{
-    Card, Change, Customer, ENTRIES, Event, NAME, PENDING, PROGRAMS, Recorded, Totals, program,
+    Card, Change, Customer, ENTRIES, Event, NAME, PENDING, PROGRAMS, ProgramTotals, Recorded,
+    program,
 };
 use crate::members;
 use crate::modules::prelude::*;
-use crate::payments::content_of;
+use crate::payments::content_hash;
 
 pub(super) fn claim(
     context: &mut Context<'_, '_>,
@@ -24,7 +25,7 @@ pub(super) fn claim(
 
     let [from, to] = [voucher, wallet].map(Customer::Account);
     // The content hash covers the original customer, so a sale moves only once.
-    let content = content_of(&Change::Award {
+    let content = content_hash(&Change::Award {
         customer: from,
         units: awarded,
     });
@@ -55,10 +56,10 @@ pub(super) fn claim(
     let asset = program.asset;
     let is_pending = context.get(&PENDING, sale).is_some();
     if is_pending {
-        pending::count(context, &program, from, |before| {
+        pending::update_units(context, &program, from, |before| {
             before.saturating_sub(units)
         });
-        pending::count(context, &program, to, |before| before.saturating_add(units));
+        pending::update_units(context, &program, to, |before| before.saturating_add(units));
     } else {
         context.transfer((&voucher, &wallet), asset, units)?;
         crate::settlement::move_cover(context, asset, voucher, Some(wallet), units)?;
@@ -69,11 +70,11 @@ pub(super) fn claim(
         if repaid > 0 && !is_pending {
             context.burn(&wallet, asset, repaid)?;
             card.debt = card.debt.saturating_sub(repaid);
-            Totals::update(context, &sale.0, |totals| {
+            ProgramTotals::update(context, &sale.0, |totals| {
                 totals.reversed = totals.reversed.wrapping_add(repaid)
             });
             crate::settlement::trim_cover(context, sale.0, wallet, repaid, |context| {
-                let on_card = super::links::on_other_card(context, asset, wallet, to);
+                let on_card = super::links::other_card_balance(context, asset, wallet, to);
                 context
                     .holding(&wallet, asset)
                     .balance
@@ -103,5 +104,5 @@ pub(super) fn claim(
         },
     );
 
-    members::refill(context, context.sender)
+    members::refill_allowance(context, context.sender)
 }

@@ -27,7 +27,7 @@ pub struct Valued {
     pub value: u64,
 }
 
-fn value(market: &Market, listing: &Listing) -> u64 {
+fn value_at_rate(market: &Market, listing: &Listing) -> u64 {
     market
         .price(BPS)
         .proceeds(listing.points)
@@ -82,14 +82,14 @@ pub(super) fn list(
 
     let asset = points::program(context, &merchant)?.asset;
     let at = Position(asset.0.into());
-    let known = context.get(&BASKET, &at);
-    let (points, minted) = known.map_or((0, 0), |known| (known.points, known.minted));
+    let existing = context.get(&BASKET, &at);
+    let (points, minted) = existing.map_or((0, 0), |known| (known.points, known.minted));
     if [ceiling, points, minted] == [0; 3] {
         context.delete(&BASKET, &at);
         return Ok(());
     }
 
-    let fits = known.is_some()
+    let fits = existing.is_some()
         || context
             .scan(&BASKET, 0..=u32::MAX.into(), MAX_LISTINGS)
             .len()
@@ -115,7 +115,7 @@ pub(super) fn list(
     Ok(())
 }
 
-fn open(
+fn load_listing(
     context: &Context<'_, '_>,
     merchant: &AccountId,
     needs_standing: bool,
@@ -133,9 +133,9 @@ pub(super) fn mint(
     merchant: &AccountId,
     units: u64,
 ) -> Outcome<u64> {
-    let (market, mut listing) = open(context, merchant, true)?;
+    let (market, mut listing) = load_listing(context, merchant, true)?;
     ensure(
-        value(&market, &listing) >= listing.minted,
+        value_at_rate(&market, &listing) >= listing.minted,
         Error::Underbacked,
     )?;
 
@@ -176,7 +176,7 @@ pub(super) fn redeem(
     merchant: &AccountId,
     units: u64,
 ) -> Outcome<u64> {
-    let (market, mut listing) = open(context, merchant, false)?;
+    let (market, mut listing) = load_listing(context, merchant, false)?;
     let cost = redemption_cost(&market, &listing, units).ok_or(Code::Overflow)?;
     listing.points = listing
         .points
@@ -201,7 +201,7 @@ pub(super) fn redeem(
 /// Returns what the merchant's deposit can pay for a listing, at most its value at the rate. If the merchant is not in
 /// good standing, all its holders are expected to sell, so the basket counts only its share until the claim period ends.
 fn covered_value(
-    state: &impl Source,
+    state: &impl StateSource,
     market: &Market,
     listing: &Listing,
     now_ms: u64,
@@ -222,19 +222,22 @@ fn covered_value(
             .map(|points| points.saturating_add(sold));
         funds = portion(funds.saturating_add(received), own, all).saturating_sub(received);
     }
-    Ok(value(market, listing).min(funds))
+    Ok(value_at_rate(market, listing).min(funds))
 }
 
-fn in_default(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<(Market, Listing)> {
+fn load_defaulted_listing(
+    context: &Context<'_, '_>,
+    merchant: &AccountId,
+) -> Outcome<(Market, Listing)> {
     if settlement::check_standing(context, &members::member(context, merchant)?).is_ok() {
         return Err(Error::NotInDefault.into());
     }
-    open(context, merchant, false)
+    load_listing(context, merchant, false)
 }
 
 /// Burns POINT against a listing. Once no minted POINT remains, deletes the listing and burns its
 /// points.
-fn retire(
+fn burn_minted(
     context: &mut Context<'_, '_>,
     mut listing: Listing,
     payer: &AccountId,
@@ -255,7 +258,7 @@ fn retire(
 }
 
 pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
-    let (market, mut listing) = in_default(context, merchant)?;
+    let (market, mut listing) = load_defaulted_listing(context, merchant)?;
     let funds = covered_value(context, &market, &listing, context.time.0)?;
     let needed = market
         .bid()
@@ -271,7 +274,7 @@ pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> 
     // The basket is the seller.
     let pot = context.pot(POT);
     context.sender = pot;
-    let proceeds = market.take(context, units)?.point;
+    let proceeds = market.sell_without_event(context, units)?.point;
 
     let (sold, received) = context.get(&LIQUIDATED, &listing.asset).unwrap_or_default();
     context.put(
@@ -285,7 +288,7 @@ pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> 
 
     listing.points = listing.points.saturating_sub(units);
     pay_fee(context, &pot, proceeds.saturating_sub(listing.minted))?;
-    retire(context, listing, &pot, proceeds)
+    burn_minted(context, listing, &pot, proceeds)
 }
 
 pub(super) fn write_off(
@@ -294,5 +297,10 @@ pub(super) fn write_off(
     units: u64,
 ) -> Outcome {
     let payer = context.sender;
-    retire(context, in_default(context, merchant)?.1, &payer, units)
+    burn_minted(
+        context,
+        load_defaulted_listing(context, merchant)?.1,
+        &payer,
+        units,
+    )
 }

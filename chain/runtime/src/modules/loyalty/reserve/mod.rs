@@ -26,7 +26,7 @@ pub use self::query::{Backing, unreachable_money};
 pub use self::state::{BASKET, Listing, basket_account, withdrawals_account};
 use crate::exchange::within_limit;
 use crate::modules::prelude::*;
-use crate::payments::{REFERENCE_RULE, once};
+use crate::payments::{REFERENCE_RULE, once_per_reference};
 use crate::point::POINT;
 
 /// The scheduled action of the upgrade to protocol 4. No withdrawal has these ids.
@@ -86,14 +86,14 @@ impl Module for Reserve {
                 to,
                 units,
                 reference,
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 money::attest(context, &to, units, &reference)
             }),
             Act::Withdraw {
                 gateway,
                 units,
                 reference,
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 money::withdraw(context, gateway, units, &reference)
             }),
             Act::Correct {
@@ -107,21 +107,21 @@ impl Module for Reserve {
                 merchant,
                 units,
                 reference,
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 basket::write_off(context, &merchant, units)
             }),
             Act::Cancel {
                 gateway,
                 withdrawal,
             } => money::cancel(context, &gateway, withdrawal),
-            Act::Pay { withdrawal } => money::decide(context, withdrawal, true),
-            Act::Decline { withdrawal } => money::decide(context, withdrawal, false),
+            Act::Pay { withdrawal } => money::decide_withdrawal(context, withdrawal, true),
+            Act::Decline { withdrawal } => money::decide_withdrawal(context, withdrawal, false),
             Act::Mint {
                 merchant,
                 units,
                 reference,
                 ..
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 within_limit(basket::mint(context, &merchant, units)? >= limit)
             }),
             Act::Redeem {
@@ -129,7 +129,7 @@ impl Module for Reserve {
                 units,
                 reference,
                 ..
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 within_limit(basket::redeem(context, &merchant, units)? <= limit)
             }),
         }
@@ -141,7 +141,7 @@ impl Module for Reserve {
             return execute::count_burnt(context);
         }
         let (gateway, id) = due;
-        money::remove(context, gateway, id, false);
+        money::remove_withdrawal(context, gateway, id, false);
         Ok(())
     }
 

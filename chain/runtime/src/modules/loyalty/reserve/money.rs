@@ -84,8 +84,8 @@ pub(super) fn mint(context: &mut Context<'_, '_>, to: &AccountId, units: u64) ->
 }
 
 /// Loads the record of an active gateway, or an empty record if none is stored.
-fn active(context: &Context<'_, '_>, account: AccountId) -> Outcome<Gateway> {
-    let id = members::active(context, &account, Role::Gateway)?.id;
+fn active_gateway(context: &Context<'_, '_>, account: AccountId) -> Outcome<Gateway> {
+    let id = members::active_member(context, &account, Role::Gateway)?.id;
     Ok(context
         .get(&GATEWAYS, &Position(id.into()))
         .unwrap_or(Gateway {
@@ -104,10 +104,10 @@ pub(super) fn attest(
     units: u64,
     reference: &str,
 ) -> Outcome {
-    let mut gateway = active(context, context.sender)?;
+    let mut gateway = active_gateway(context, context.sender)?;
     let limit = context.parameter(&DAILY_LIMIT);
     if units > context.parameter(&MAX_DEPOSIT)
-        || !count_today(
+        || !try_add_to_daily_total(
             &mut gateway.day,
             &mut gateway.today,
             context.time.0,
@@ -124,7 +124,7 @@ pub(super) fn attest(
         context.put(
             &ATTESTATIONS,
             &(gateway.account, reference.into()),
-            &(*to, units, after(context, &CORRECTION)),
+            &(*to, units, deadline_after(context, &CORRECTION)),
         );
     }
     mint(context, to, units)
@@ -136,14 +136,14 @@ pub(super) fn withdraw(
     units: u64,
     reference: &str,
 ) -> Outcome {
-    let mut gateway = active(context, gateway)?;
+    let mut gateway = active_gateway(context, gateway)?;
     gateway.pending = add(gateway.pending, units)
         .ok()
         .filter(|sum| *sum <= gateway.attested)
         .ok_or(Error::NotAttested)?;
 
     let fee = withdrawal_fee(units, context.parameter(&WITHDRAWAL_FEE));
-    let until_ms = after(context, &DEADLINE);
+    let until_ms = deadline_after(context, &DEADLINE);
     let holder = context.sender;
     let payee = context.pot(ISSUER);
     let id = context.place_hold(HoldTerms {
@@ -174,43 +174,43 @@ pub(super) fn withdraw(
 }
 
 /// Removes an open withdrawal from the books of the gateway with the member id `gateway`.
-pub(super) fn remove(
+pub(super) fn remove_withdrawal(
     context: &mut Context<'_, '_>,
     gateway: u32,
     id: u64,
     is_paid: bool,
 ) -> Option<Withdrawal> {
-    let of_gateway = Position(gateway.into());
+    let gateway_position = Position(gateway.into());
     let at = position(gateway, id.into());
     let withdrawal = context.get(&WITHDRAWALS, &at)?;
-    let mut gateway = context.get(&GATEWAYS, &of_gateway)?;
+    let mut gateway = context.get(&GATEWAYS, &gateway_position)?;
 
     gateway.pending = gateway.pending.saturating_sub(withdrawal.units);
     if is_paid {
         gateway.attested = gateway.attested.saturating_sub(withdrawal.units);
     }
 
-    context.put(&GATEWAYS, &of_gateway, &gateway);
+    context.put(&GATEWAYS, &gateway_position, &gateway);
     context.delete(&WITHDRAWALS, &at);
     context.cancel_named(Priority::User, Time(withdrawal.until_ms), &id);
     Some(withdrawal)
 }
 
 /// Pays or declines one of the sender's withdrawals.
-pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> Outcome {
+pub(super) fn decide_withdrawal(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> Outcome {
     let gateway = members::member(context, &context.sender)?;
     if is_paid && context.is_active(Rule::PayoutRecords) {
         ensure(
             context.get(&PAID, &(gateway.id, id)).is_none(),
             Error::AlreadyPaid,
         )?;
-        gateway.check(Role::Gateway)?;
+        gateway.check_active_as(Role::Gateway)?;
         context.put(&PAID, &(gateway.id, id), &());
     }
 
     let gateway = gateway.id;
     let withdrawal @ Withdrawal { units, fee, .. } =
-        remove(context, gateway, id, is_paid).ok_or(Error::UnknownWithdrawal)?;
+        remove_withdrawal(context, gateway, id, is_paid).ok_or(Error::UnknownWithdrawal)?;
     if !is_paid {
         return Ok(context.void(id)?);
     }
@@ -232,7 +232,7 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> O
 /// could be paying it at the same time.
 pub(super) fn cancel(context: &mut Context<'_, '_>, gateway: &AccountId, id: u64) -> Outcome {
     let gateway = members::member(context, gateway)?.id;
-    let withdrawal = remove(context, gateway, id, false);
+    let withdrawal = remove_withdrawal(context, gateway, id, false);
     ensure(
         withdrawal.is_some_and(|withdrawal| withdrawal.holder == context.sender),
         Error::UnknownWithdrawal,
@@ -258,7 +258,7 @@ pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
 
 /// Lowers a gateway's attested money by up to `units`, except what open withdrawals need.
 /// Returns the part of `units` that could not be deducted.
-fn lower(context: &mut Context<'_, '_>, gateway: &AccountId, units: u64) -> Outcome<u64> {
+fn deduct_attested(context: &mut Context<'_, '_>, gateway: &AccountId, units: u64) -> Outcome<u64> {
     let at = Position(members::member(context, gateway)?.id.into());
     let mut gateway = context.get(&GATEWAYS, &at).ok_or(Error::NotAttested)?;
     let taken = units.min(gateway.attested.saturating_sub(gateway.pending));
@@ -281,7 +281,9 @@ pub(super) fn correct(
 
     let sender = context.sender;
     if !([holder, wmall_ledger::council()].contains(&sender)
-        || sender == gateway && context.time.0 < until_ms && active(context, gateway).is_ok())
+        || sender == gateway
+            && context.time.0 < until_ms
+            && active_gateway(context, gateway).is_ok())
     {
         return Err(Error::CannotCorrect.into());
     }
@@ -316,9 +318,9 @@ pub(super) fn correct(
             context.get(&HEIRS, heir)
         });
         let liable = Vec::from_iter([gateway].into_iter().chain(heirs.take(moves)));
-        let left = liable
-            .iter()
-            .try_fold(excess, |left, gateway| lower(context, gateway, left))?;
+        let left = liable.iter().try_fold(excess, |left, gateway| {
+            deduct_attested(context, gateway, left)
+        })?;
         ensure(left == 0, Error::NotAttested)?;
     }
     Ok(())
@@ -336,10 +338,13 @@ pub(super) fn move_money(
         "only a revoked gateway's money can be moved",
     )?;
 
-    ensure(lower(context, from, units)? == 0, Error::NotAttested)?;
+    ensure(
+        deduct_attested(context, from, units)? == 0,
+        Error::NotAttested,
+    )?;
     context.put(&HEIRS, from, &to);
 
-    let mut gateway = active(context, to)?;
+    let mut gateway = active_gateway(context, to)?;
     gateway.attested = add(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
     Ok(())

@@ -3,7 +3,7 @@
 use super::Reserve;
 use super::state::{ISSUER, POT};
 use super::{Act, GATEWAYS, WITHDRAWALS};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 use crate::point::POINT;
@@ -15,7 +15,7 @@ impl Positions for Reserve {
         ModuleAccount::booked(ISSUER, "the withdrawals"),
     ];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
 
         for (at, withdrawal) in listing.scan_all(&WITHDRAWALS)? {
@@ -44,7 +44,7 @@ impl Positions for Reserve {
         Ok(())
     }
 
-    fn debt(state: &impl Source, account: &AccountId, _: u64) -> Read<Option<OpenPosition>> {
+    fn debt(state: &impl StateSource, account: &AccountId, _: u64) -> Read<Option<OpenPosition>> {
         let Some((member, point)) = state
             .entry(&MEMBERS, account)?
             .zip(state.entry(&POINT, &())?)

@@ -115,7 +115,7 @@ pub fn unreachable_money(state: Reader<'_>) -> Result<Vec<Gateway>, StateError> 
     for gateway in page(state, &GATEWAYS, 0..=u32::MAX.into(), MAX_SEARCHED)? {
         let can_pay = state
             .get(&MEMBERS, &gateway.account)?
-            .is_some_and(|member| member.check(Role::Gateway).is_ok());
+            .is_some_and(|member| member.check_active_as(Role::Gateway).is_ok());
         if gateway.attested > 0 && !can_pay {
             found.push(gateway);
         }

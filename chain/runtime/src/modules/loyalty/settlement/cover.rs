@@ -9,7 +9,11 @@ use crate::points::MERCHANTS;
 const MAX_ESCROWS: usize = 16;
 
 /// Returns the merchant of an asset, if `owner` has bought points of it.
-fn seller_to(context: &Context<'_, '_>, asset: AssetId, owner: AccountId) -> Option<AccountId> {
+fn merchant_if_bought(
+    context: &Context<'_, '_>,
+    asset: AssetId,
+    owner: AccountId,
+) -> Option<AccountId> {
     let merchant = if context.is_active(Rule::Cover) {
         context.get(&MERCHANTS, &Position(asset.0.into()))
     } else {
@@ -34,7 +38,7 @@ fn change_escrows(
     owner: AccountId,
     change: impl FnOnce(&mut Vec<Escrow>),
 ) -> Outcome {
-    let Some(merchant) = seller_to(context, asset, owner) else {
+    let Some(merchant) = merchant_if_bought(context, asset, owner) else {
         return Ok(());
     };
 
@@ -109,7 +113,7 @@ pub(crate) fn move_cover(
     to: Option<AccountId>,
     points: u64,
 ) -> Outcome {
-    seller_to(context, asset, from).map_or(Ok(()), |merchant| {
+    merchant_if_bought(context, asset, from).map_or(Ok(()), |merchant| {
         call(
             context,
             SETTLEMENT_MODULE,

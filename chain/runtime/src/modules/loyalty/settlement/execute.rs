@@ -3,7 +3,7 @@
 use super::error::Error;
 use super::liability::{Escrow, Lot, liability};
 use super::parameters::ARBITRATION;
-use super::periods::{self, Event, NAME, load, save, transfer};
+use super::periods::{self, Event, NAME, load_deposit, save_deposit, transfer};
 use super::sales::Sale;
 use super::state::{
     DEPOSITS, DISPUTES, Deposit, LineKind, Ruling, STATEMENTS, Statement, statement_position,
@@ -61,7 +61,7 @@ pub(crate) fn record_sale(context: &mut Context<'_, '_>, sale: Sale) -> Outcome 
 
 /// Returns the result code that keeps a merchant from creating points at this time, if any.
 pub fn obstacle(merchant: &Member, deposit: Option<&Deposit>, now_ms: u64) -> Option<u16> {
-    let of_deposit = match deposit {
+    let deposit_failure = match deposit {
         None => Some(Error::NoDeposit.into()),
         Some(deposit) => deposit
             .cover_by_ms
@@ -69,9 +69,9 @@ pub fn obstacle(merchant: &Member, deposit: Option<&Deposit>, now_ms: u64) -> Op
             .map(|_| Error::DepositOverdue.into()),
     };
     merchant
-        .check(Role::Merchant)
+        .check_active_as(Role::Merchant)
         .err()
-        .or(of_deposit)
+        .or(deposit_failure)
         .map(|failure| failure.code)
 }
 
@@ -79,14 +79,14 @@ pub fn obstacle(merchant: &Member, deposit: Option<&Deposit>, now_ms: u64) -> Op
 pub(crate) fn check_standing(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
     obstacle(
         merchant,
-        load(context, merchant).ok().as_ref(),
+        load_deposit(context, merchant).ok().as_ref(),
         context.time.0,
     )
     .map_or(Ok(()), |code| Err(Failure::of(code)))
 }
 
 /// Whether the deposit has no shortfall, and covers the merchant's points.
-pub(crate) fn is_covered(state: &impl Source, merchant: &Member, now_ms: u64) -> Read<bool> {
+pub(crate) fn is_covered(state: &impl StateSource, merchant: &Member, now_ms: u64) -> Read<bool> {
     let Some(deposit) = state.entry(&DEPOSITS, &Position(merchant.id.into()))? else {
         return Ok(true);
     };
@@ -103,10 +103,10 @@ pub(crate) fn check_covered(context: &Context<'_, '_>, merchant: &Member) -> Out
 }
 
 pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
-    let mut deposit = match load(context, merchant) {
+    let mut deposit = match load_deposit(context, merchant) {
         Ok(deposit) => deposit,
         Err(_) => {
-            merchant.check(Role::Merchant)?;
+            merchant.check_active_as(Role::Merchant)?;
             let first = periods::join(context, merchant);
             if units < first.required {
                 let reason = format!(
@@ -127,13 +127,13 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
         units,
         &sender,
     )?;
-    save(context, merchant, deposit);
+    save_deposit(context, merchant, deposit);
     Ok(())
 }
 
 pub(super) fn withdraw(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
     merchant.check_not_frozen(context)?;
-    let mut deposit = load(context, merchant)?;
+    let mut deposit = load_deposit(context, merchant)?;
     let excess = deposit.excess_over(super::liability::cover(context, merchant)?);
     if units > excess {
         let reason = format!("the deposit has an excess of only {}", in_point(&excess));
@@ -147,11 +147,11 @@ pub(super) fn withdraw(context: &mut Context<'_, '_>, merchant: &Member, units: 
         units,
         &merchant.account,
     )?;
-    save(context, merchant, deposit);
-    members::spend(context, &merchant.account, units)
+    save_deposit(context, merchant, deposit);
+    members::charge_daily_limit(context, &merchant.account, units)
 }
 
-pub(super) fn unpaid(
+pub(super) fn unpaid_statement(
     context: &Context<'_, '_>,
     merchant: &Member,
     period: u32,
@@ -170,13 +170,13 @@ pub(super) fn dispute(
     require(context, is_text(&reason, MAX_MEMO), REASON_RULE)?;
     let is_open =
         |statement: &Statement| statement.dispute.is_none() && context.time.0 < statement.pay_at_ms;
-    let statement = unpaid(context, merchant, period)
+    let statement = unpaid_statement(context, merchant, period)
         .filter(is_open)
         .ok_or(Error::NotDisputable)?;
 
     let statement = Statement {
         dispute: Some(reason),
-        pay_at_ms: after(context, &ARBITRATION),
+        pay_at_ms: deadline_after(context, &ARBITRATION),
         ..statement
     };
     periods::schedule_payment(context, merchant, &statement);
@@ -193,18 +193,18 @@ pub(super) fn dispute(
     Ok(())
 }
 
-pub(super) fn rule(
+pub(super) fn rule_on_dispute(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     period: u32,
     ruling: Ruling,
 ) -> Outcome {
-    members::active(context, &ruling.arbiter, Role::Arbiter)?;
+    members::active_member(context, &ruling.arbiter, Role::Arbiter)?;
     let merchant = members::member(context, merchant)?;
     ensure(ruling.arbiter != merchant.account, Error::OwnDispute)?;
     require(context, is_text(&ruling.reason, MAX_MEMO), REASON_RULE)?;
 
-    let statement = unpaid(context, &merchant, period)
+    let statement = unpaid_statement(context, &merchant, period)
         .filter(|found| found.dispute.is_some())
         .ok_or(Error::NotDisputed)?;
     let fee = statement.period.total(LineKind::Fee);

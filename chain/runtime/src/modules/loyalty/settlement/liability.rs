@@ -9,13 +9,13 @@ use super::state::{DEPOSITS, LineKind, STATEMENTS, statement_position};
 use crate::exchange::Market;
 use crate::members::{LEFT_MS, MEMBERS, Member};
 use crate::modules::prelude::*;
-use crate::points::{PROGRAMS, TOTALS, Totals};
+use crate::points::{PROGRAMS, ProgramTotals, TOTALS};
 use crate::reserve::{BASKET, basket_account};
 
 /// The liability at the end of each closed statement, at the statement's position.
 pub const LIABILITIES: Table<Position, Liability> = Table::new(SETTLEMENT_MODULE, "liabilities");
 /// Each merchant's record of bought and sold points.
-const BOOKS: Table<AccountId, Book> = Table::new(SETTLEMENT_MODULE, "books");
+const BOOKS: Table<AccountId, LiabilityBook> = Table::new(SETTLEMENT_MODULE, "books");
 /// The units that each account has bought from each merchant, and has not sold or spent since.
 pub(super) const BOUGHT: Table<(AccountId, AccountId), Lot> =
     Table::new(SETTLEMENT_MODULE, "bought");
@@ -49,7 +49,7 @@ impl Lot {
         }
     }
 
-    fn with(self, other: Self, combine: fn(u64, u64) -> u64) -> Self {
+    fn combined_with(self, other: Self, combine: fn(u64, u64) -> u64) -> Self {
         Self {
             points: combine(self.points, other.points),
             paid: combine(self.paid, other.paid),
@@ -59,7 +59,7 @@ impl Lot {
 
 /// The per-merchant counters from which its liability is computed.
 #[derive(Clone, Copy, Default, Encode, Decode)]
-struct Book {
+struct LiabilityBook {
     /// The sum of the merchant's entries in [`BOUGHT`].
     covered: Lot,
     /// The net POINT paid for points before protocol 4, less what was sold and redeemed since. Its buyers are unknown.
@@ -69,13 +69,13 @@ struct Book {
     sold: u64,
     /// The supply and the totals of the points module at the start of that period.
     opening: Option<u64>,
-    totals: Totals,
+    totals: ProgramTotals,
 }
 
-impl Book {
+impl LiabilityBook {
     /// Loads a merchant's book. If none is stored, derives `inherited` from the merchant's recent
     /// statements.
-    fn of(state: &impl Source, merchant: &AccountId) -> Read<Self> {
+    fn load(state: &impl StateSource, merchant: &AccountId) -> Read<Self> {
         if let Some(book) = state.entry(&BOOKS, merchant)? {
             return Ok(book);
         }
@@ -173,7 +173,7 @@ impl Liability {
 }
 
 /// Returns the end of the claim period, if the merchant has left.
-fn claim_until_ms(state: &impl Source, merchant: &AccountId) -> Read<Option<u64>> {
+fn claim_until_ms(state: &impl StateSource, merchant: &AccountId) -> Read<Option<u64>> {
     let Some(left_ms) = state.entry(&LEFT_MS, merchant)? else {
         return Ok(None);
     };
@@ -189,18 +189,26 @@ fn claim_until_ms(state: &impl Source, merchant: &AccountId) -> Read<Option<u64>
 }
 
 /// Whether the merchant's claim period has ended, after which its deposit covers only the basket.
-pub(crate) fn has_wound_down(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<bool> {
+pub(crate) fn has_wound_down(
+    state: &impl StateSource,
+    merchant: &AccountId,
+    now_ms: u64,
+) -> Read<bool> {
     Ok(claim_until_ms(state, merchant)?.is_some_and(|until_ms| until_ms <= now_ms))
 }
 
 /// Returns the liability of the open statement.
-pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<Liability> {
+pub(super) fn liability(
+    state: &impl StateSource,
+    merchant: &AccountId,
+    now_ms: u64,
+) -> Read<Liability> {
     liability_until(state, merchant, now_ms, claim_until_ms)
 }
 
 /// Returns what the deposit must cover if the merchant leaves now, or has left.
 pub(super) fn cover_on_leaving(
-    state: &impl Source,
+    state: &impl StateSource,
     merchant: &AccountId,
     now_ms: u64,
 ) -> Read<u64> {
@@ -210,7 +218,7 @@ pub(super) fn cover_on_leaving(
 }
 
 /// Like [`liability`], with the end of the claim period that `claim_until_ms` returns.
-fn liability_until<S: Source>(
+fn liability_until<S: StateSource>(
     state: &S,
     merchant: &AccountId,
     now_ms: u64,
@@ -220,14 +228,14 @@ fn liability_until<S: Source>(
         return Ok(Liability::default());
     };
 
-    let Book {
+    let LiabilityBook {
         covered,
         bought,
         sold,
         opening,
         totals: before,
         inherited,
-    } = Book::of(state, merchant)?;
+    } = LiabilityBook::load(state, merchant)?;
     let totals = state.entry(&TOTALS, merchant)?.unwrap_or_default();
     let awarded = totals.awarded.wrapping_sub(before.awarded);
     let redeemed = totals.redeemed.wrapping_sub(before.redeemed);
@@ -263,16 +271,16 @@ fn liability_until<S: Source>(
     } else {
         state.value(&COVER)?
     };
-    let of_others = cost(portion(others, bps, BPS)).max(inherited.min(cost(others)));
+    let others_cover = cost(portion(others, bps, BPS)).max(inherited.min(cost(others)));
     let cover = match claim_until_ms {
         Some(until_ms) if until_ms <= now_ms => minted,
         _ => cost(covered.points)
             .max(covered.paid)
-            .saturating_add(of_others)
+            .saturating_add(others_cover)
             .saturating_add(minted),
     };
 
-    let Totals {
+    let ProgramTotals {
         pending, pending_s, ..
     } = totals;
     Ok(Liability {
@@ -302,7 +310,7 @@ pub(super) fn cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64
 }
 
 /// Returns the part of a deposit that only the buyers of points can sell against.
-fn reserved(state: &impl Source, market: &Market) -> Read<u64> {
+fn reserved(state: &impl StateSource, market: &Market) -> Read<u64> {
     let covered = state
         .entry(&BOOKS, &market.program.merchant)?
         .unwrap_or_default()
@@ -311,7 +319,7 @@ fn reserved(state: &impl Source, market: &Market) -> Read<u64> {
 }
 
 /// Returns the part of a deposit that is not reserved for the buyers of points.
-pub(crate) fn unreserved(state: &impl Source, market: &Market, now_ms: u64) -> Read<u64> {
+pub(crate) fn unreserved(state: &impl StateSource, market: &Market, now_ms: u64) -> Read<u64> {
     let merchant = &market.program.merchant;
     let id = state
         .entry(&MEMBERS, merchant)?
@@ -329,7 +337,7 @@ pub(crate) fn unreserved(state: &impl Source, market: &Market, now_ms: u64) -> R
 
 /// Returns the purchase price of `points`, if the rate has risen and the deposit cannot pay the current `value`.
 /// Applies only if the sender bought all of these points.
-pub(crate) fn refund_instead(
+pub(crate) fn fallback_refund(
     context: &Context<'_, '_>,
     market: &Market,
     points: u64,
@@ -353,7 +361,11 @@ pub(crate) fn refund_instead(
 
 /// Covers points that the sender has bought from the basket. The deposit received nothing for them, so their cover is
 /// limited to its unreserved part.
-pub(super) fn adopt(context: &mut Context<'_, '_>, merchant: &AccountId, mut lot: Lot) -> Outcome {
+pub(super) fn cover_basket_purchase(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    mut lot: Lot,
+) -> Outcome {
     let market = Market::open(context, merchant, false)?;
     let free = unreserved(context, &market, context.time.0)?;
     lot = lot.part(portion(
@@ -366,21 +378,21 @@ pub(super) fn adopt(context: &mut Context<'_, '_>, merchant: &AccountId, mut lot
 
 /// Fails if a sale has used money that is reserved for other buyers or, after the claim period, for the basket.
 /// `is_covered` means that the seller's own cover paid for the whole sale.
-fn check_kept(
+fn check_reserved_funds(
     context: &Context<'_, '_>,
     merchant: &AccountId,
     balance: u64,
     is_covered: bool,
 ) -> Outcome {
     let now_ms = context.time.0;
-    let kept = match has_wound_down(context, merchant, now_ms)? {
+    let min_balance = match has_wound_down(context, merchant, now_ms)? {
         true if context.sender == basket_account() => 0,
         true => liability(context, merchant, now_ms)?.cover,
         false if is_covered => 0,
         false => Market::read(context, merchant, now_ms)?
             .map_or(Ok(0), |market| reserved(context, &market))?,
     };
-    ensure(balance >= kept, Error::EmptyDeposit)
+    ensure(balance >= min_balance, Error::EmptyDeposit)
 }
 
 /// Adds a lot to an account's bought points, or subtracts it.
@@ -395,7 +407,7 @@ fn change_bought(
     let own = context
         .get(&BOUGHT, &key)
         .unwrap_or_default()
-        .with(lot, combine);
+        .combined_with(lot, combine);
     if own.points == 0 {
         context.delete(&ESCROWS, &key);
         context.delete(&BOUGHT, &key)
@@ -403,12 +415,12 @@ fn change_bought(
         context.put(&BOUGHT, &key, &own)
     }
 
-    let book = Book::of(context, merchant)?;
+    let book = LiabilityBook::load(context, merchant)?;
     context.put(
         &BOOKS,
         merchant,
-        &Book {
-            covered: book.covered.with(lot, combine),
+        &LiabilityBook {
+            covered: book.covered.combined_with(lot, combine),
             ..book
         },
     );
@@ -417,7 +429,7 @@ fn change_bought(
 
 /// Removes the cover of up to `points` from `from`, and adds it to `to` if there is a recipient.
 /// Returns the removed lot.
-pub(super) fn pass_on(
+pub(super) fn transfer_cover(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     from: AccountId,
@@ -449,11 +461,11 @@ pub(super) fn count_trade(
     balance: u64,
 ) -> Outcome {
     if kind == LineKind::PointsBought {
-        let book = Book::of(context, merchant)?;
+        let book = LiabilityBook::load(context, merchant)?;
         context.put(
             &BOOKS,
             merchant,
-            &Book {
+            &LiabilityBook {
                 bought: book.bought.saturating_add(points),
                 ..book
             },
@@ -475,14 +487,14 @@ pub(super) fn count_trade(
     }
 
     let uncovered =
-        paid.saturating_sub(pass_on(context, merchant, context.sender, None, points)?.paid);
-    check_kept(context, merchant, balance, uncovered == 0)?;
+        paid.saturating_sub(transfer_cover(context, merchant, context.sender, None, points)?.paid);
+    check_reserved_funds(context, merchant, balance, uncovered == 0)?;
 
-    let book = Book::of(context, merchant)?;
+    let book = LiabilityBook::load(context, merchant)?;
     context.put(
         &BOOKS,
         merchant,
-        &Book {
+        &LiabilityBook {
             sold: book.sold.saturating_add(points),
             inherited: book.inherited.saturating_sub(uncovered),
             ..book
@@ -499,9 +511,9 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u3
 
     let account = &merchant.account;
     let closed = liability(context, account, context.time.0)?;
-    let Book {
+    let LiabilityBook {
         covered, inherited, ..
-    } = Book::of(context, account)?;
+    } = LiabilityBook::load(context, account)?;
     let redeemed = Market::read(context, account, context.time.0)?
         .and_then(|market| market.price(BPS).proceeds(closed.redeemed));
     let inherited = inherited.saturating_sub(redeemed.unwrap_or(0));
@@ -510,7 +522,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u3
     context.put(
         &BOOKS,
         account,
-        &Book {
+        &LiabilityBook {
             inherited,
             covered,
             bought: 0,

@@ -22,10 +22,10 @@ pub use self::execute::obstacle;
 pub(crate) use self::execute::{
     Posting, check_covered, check_standing, is_covered, post, record_sale,
 };
-use self::execute::{Request, deposit, dispute, rule, unpaid, withdraw};
-pub(crate) use self::liability::{Escrow, has_wound_down, refund_instead, unreserved};
+use self::execute::{Request, deposit, dispute, rule_on_dispute, unpaid_statement, withdraw};
+pub(crate) use self::liability::{Escrow, fallback_refund, has_wound_down, unreserved};
 pub use self::liability::{LIABILITIES, Liability};
-use self::periods::{Due, Event, load, save, transfer};
+use self::periods::{Due, Event, load_deposit, save_deposit, transfer};
 use self::query::Query;
 pub use self::query::overdue;
 pub(crate) use self::sales::Sale;
@@ -37,7 +37,7 @@ pub use self::state::{
 };
 use crate::members::{self, Right, authorize};
 use crate::modules::prelude::*;
-use crate::payments::once;
+use crate::payments::once_per_reference;
 use crate::point::POINT;
 
 /// The modules that may post lines.
@@ -72,7 +72,7 @@ impl Module for Settlement {
                 merchant,
                 units,
                 reference,
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 deposit(
                     context,
                     &authorize(context, &merchant, Right::Finance)?,
@@ -83,7 +83,7 @@ impl Module for Settlement {
                 merchant,
                 units,
                 reference,
-            } => once(context, &reference, &body, |context| {
+            } => once_per_reference(context, &reference, &body, |context| {
                 withdraw(
                     context,
                     &authorize(context, &merchant, Right::Finance)?,
@@ -105,7 +105,7 @@ impl Module for Settlement {
                 period,
                 refund,
                 reason,
-            } => rule(
+            } => rule_on_dispute(
                 context,
                 &merchant,
                 period,
@@ -127,7 +127,7 @@ impl Module for Settlement {
                 let merchant = members::member(context, &merchant)?;
                 // A dispute may have postponed the payment, or a ruling may have paid the statement
                 // already.
-                let due = unpaid(context, &merchant, period)
+                let due = unpaid_statement(context, &merchant, period)
                     .filter(|found| found.pay_at_ms <= context.time.0);
                 due.map_or(Ok(()), |statement| {
                     periods::pay(context, &merchant, statement)
@@ -167,10 +167,10 @@ impl Module for Settlement {
             ]
             .contains(&caller) =>
             {
-                return liability::pass_on(context, &merchant, from, to, points).map(drop);
+                return liability::transfer_cover(context, &merchant, from, to, points).map(drop);
             }
             Request::Bought { merchant, lot } if caller == RESERVE_MODULE => {
-                return liability::adopt(context, &merchant, lot);
+                return liability::cover_basket_purchase(context, &merchant, lot);
             }
             Request::Escrows {
                 merchant,
@@ -194,7 +194,7 @@ impl Module for Settlement {
 
         let merchant = members::member(context, &merchant)?;
         let sender = context.sender;
-        let mut deposit = load(context, &merchant)?;
+        let mut deposit = load_deposit(context, &merchant)?;
         transfer(context, &mut deposit.open, kind, units, &sender)?;
 
         // Fractions of a unit of fee carry over to the next posting.
@@ -219,7 +219,7 @@ impl Module for Settlement {
             )?;
         }
 
-        save(context, &merchant, deposit);
+        save_deposit(context, &merchant, deposit);
         Ok(())
     }
 

@@ -51,14 +51,14 @@ pub(crate) enum Event {
     },
 }
 
-pub(super) fn load(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Deposit> {
+pub(super) fn load_deposit(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Deposit> {
     context
         .get(&DEPOSITS, &Position(merchant.id.into()))
         .ok_or(Error::NoDeposit.into())
 }
 
 /// Stores a deposit, and clears its shortfall if the balance meets the requirement.
-pub(super) fn save(context: &mut Context<'_, '_>, merchant: &Member, mut deposit: Deposit) {
+pub(super) fn save_deposit(context: &mut Context<'_, '_>, merchant: &Member, mut deposit: Deposit) {
     let at = Position(merchant.id.into());
     if deposit.open.closing >= deposit.required && deposit.cover_by_ms.take().is_some() {
         context.delete(&SHORTFALLS, &at);
@@ -92,7 +92,7 @@ pub(super) fn transfer(
 
 /// Starts the period after `last`, and schedules its end.
 fn begin(context: &mut Context<'_, '_>, merchant: &Member, last: Option<&Period>) -> Period {
-    let until_ms = after(context, &PERIOD);
+    let until_ms = deadline_after(context, &PERIOD);
     let opening = last.map_or(0, |last| last.closing);
     context.schedule_system(
         Time(until_ms),
@@ -131,7 +131,7 @@ pub(super) fn join(context: &mut Context<'_, '_>, merchant: &Member) -> Deposit 
 /// Closes the open period as a statement, starts the next period, and recomputes the required
 /// deposit.
 pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome {
-    let mut deposit = load(context, merchant)?;
+    let mut deposit = load_deposit(context, merchant)?;
     let mut period = Period {
         until_ms: context.time.0,
         ..deposit.open
@@ -177,7 +177,9 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
         );
     }
     if is_short {
-        let by = *deposit.cover_by_ms.get_or_insert(after(context, &GRACE));
+        let by = *deposit
+            .cover_by_ms
+            .get_or_insert(deadline_after(context, &GRACE));
         context.put(
             &SHORTFALLS,
             &Position(merchant.id.into()),
@@ -199,12 +201,12 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
             cover_by_ms,
         },
     );
-    save(context, merchant, deposit);
+    save_deposit(context, merchant, deposit);
 
     let statement = Statement {
         period,
         hash,
-        pay_at_ms: after(context, &DISPUTE),
+        pay_at_ms: deadline_after(context, &DISPUTE),
         dispute: None,
         ruling: None,
         paid: None,
@@ -245,7 +247,7 @@ pub(super) fn pay(
     merchant: &Member,
     mut statement: Statement,
 ) -> Outcome {
-    let mut deposit = load(context, merchant)?;
+    let mut deposit = load_deposit(context, merchant)?;
     let period = &statement.period;
     let pot = context.pot(POT);
 
@@ -260,14 +262,14 @@ pub(super) fn pay(
     deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
 
     let is_frozen = context.is_active(Rule::Suspensions) && merchant.is_frozen(context);
-    let kept = if is_frozen {
+    let min_balance = if is_frozen {
         u64::MAX
     } else {
         deposit.required.max(liability::cover(context, merchant)?)
     };
     let payout = period
         .proceeds()
-        .min(deposit.open.closing.saturating_sub(kept));
+        .min(deposit.open.closing.saturating_sub(min_balance));
     transfer(
         context,
         &mut deposit.open,
@@ -275,7 +277,7 @@ pub(super) fn pay(
         payout,
         &merchant.account,
     )?;
-    save(context, merchant, deposit);
+    save_deposit(context, merchant, deposit);
 
     emit(
         context,

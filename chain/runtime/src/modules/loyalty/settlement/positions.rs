@@ -4,7 +4,7 @@ use super::Settlement;
 use super::liability::{cover_on_leaving, liability};
 use super::state::POT;
 use super::{Act, DEPOSITS, deposits_account};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 use crate::point::POINT;
@@ -12,7 +12,7 @@ use crate::point::POINT;
 impl Positions for Settlement {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(POT, "the deposits")];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
         let Some(point) = state.get(&POINT, &())? else {
             return Ok(());
@@ -43,7 +43,11 @@ impl Positions for Settlement {
         Ok(())
     }
 
-    fn debt(state: &impl Source, account: &AccountId, now_ms: u64) -> Read<Option<OpenPosition>> {
+    fn debt(
+        state: &impl StateSource,
+        account: &AccountId,
+        now_ms: u64,
+    ) -> Read<Option<OpenPosition>> {
         let Some((member, point)) = state
             .entry(&MEMBERS, account)?
             .zip(state.entry(&POINT, &())?)

@@ -25,7 +25,7 @@ pub(super) fn peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<Peer>
 pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side) -> Outcome {
     ensure(context.sender == council(), Code::NotCouncil)?;
 
-    let mut all = context.get(&PEER_IDS, &()).unwrap_or_default();
+    let mut peer_ids = context.get(&PEER_IDS, &()).unwrap_or_default();
     let mut link = link(context, &link(context, &peer.chain).peer);
     peer.chain = link.peer;
     // An unused bridge may be connected again. It keeps the validators that it already trusts.
@@ -37,13 +37,13 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     if let Some(known) = &known
         && is_unused(context, known)?
     {
-        all.retain(|id| *id != known.chain);
+        peer_ids.retain(|id| *id != known.chain);
         peer.epoch = known.epoch;
         peer.validators.clone_from(&known.validators);
     }
     require(
         context,
-        !all.contains(&peer.chain),
+        !peer_ids.contains(&peer.chain),
         "the chain is already connected",
     )?;
 
@@ -52,7 +52,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     } else {
         None
     };
-    let has_room = peer.chain != context.chain.0.0 && all.len() < MAX_PEERS;
+    let has_room = peer.chain != context.chain.0.0 && peer_ids.len() < MAX_PEERS;
     require(
         context,
         has_room,
@@ -99,17 +99,21 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     // A proof of absence reveals a neighbouring entry. These two dummy entries ensure that the
     // neighbour is never from another table.
     (0..2).for_each(|id| context.put(&CLAIMED, &(context.chain.0.0, id), &()));
-    all.push(peer.chain);
+    peer_ids.push(peer.chain);
     if context.is_active(Rule::BridgeLinks) {
         save_link(context, &link);
     }
-    context.put(&PEER_IDS, &(), &all);
+    context.put(&PEER_IDS, &(), &peer_ids);
     context.put(&PEERS, &peer.chain, &peer);
     Ok(())
 }
 
 /// Checks that the peer's current validators have certified a checkpoint.
-fn check(context: &mut Context<'_, '_>, peer: &Peer, certified: &CertifiedCheckpoint) -> Outcome {
+fn verify_checkpoint(
+    context: &mut Context<'_, '_>,
+    peer: &Peer,
+    certified: &CertifiedCheckpoint,
+) -> Outcome {
     let checkpoint = &certified.checkpoint;
     if (checkpoint.epoch.0, &checkpoint.validators) != (peer.epoch, &peer.validators) {
         let reason = format!(
@@ -131,14 +135,14 @@ fn check(context: &mut Context<'_, '_>, peer: &Peer, certified: &CertifiedCheckp
 }
 
 /// Returns the proven value at a key of the peer's state, and the time of that state.
-fn proven(
+fn verify_state_proof(
     context: &mut Context<'_, '_>,
     peer: &Peer,
     key: &Key,
     proof: &[u8],
 ) -> Outcome<(Option<Vec<u8>>, u64)> {
     let (certified, proof): (CertifiedCheckpoint, KeyProof) = decoded(proof)?;
-    check(context, peer, &certified)?;
+    verify_checkpoint(context, peer, &certified)?;
     let value = proof
         .verify(&certified.checkpoint.state, key)
         .map_err(|why| context.reject(Error::NotCertified, why))?;
@@ -150,7 +154,7 @@ pub(super) fn follow(
     peer: Peer,
     end: CertifiedCheckpoint,
 ) -> Outcome {
-    check(context, &peer, &end)?;
+    verify_checkpoint(context, &peer, &end)?;
     let is_end = end.is_last_of_its_epoch();
     let (_, validators) = end
         .checkpoint
@@ -179,7 +183,7 @@ pub(super) fn send(
     units: u64,
     timeout_ms: u64,
 ) -> Outcome {
-    open_link(context, &peer)?;
+    unpaused_link(context, &peer)?;
     require(context, units > 0, AMOUNT_RULE)?;
     require(
         context,
@@ -237,14 +241,16 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
         Error::TransferDone,
     )?;
 
-    let link = open_link(context, &peer)?;
+    let link = unpaused_link(context, &peer)?;
     let at = Position(id.into());
     let key = if link.bound.is_some() {
         BOUND_OUTBOX.key(&at)
     } else {
         OUTBOX.key(&at)
     };
-    let entry = proven(context, &peer, &key, proof)?.0.unwrap_or_default();
+    let entry = verify_state_proof(context, &peer, &key, proof)?
+        .0
+        .unwrap_or_default();
     let entry = match link.bound {
         None => decode(&entry).ok(),
         Some(bound) => match decode::<(Transfer, AssetId)>(&entry) {
@@ -308,7 +314,7 @@ fn link(context: &Context<'_, '_>, chain: &[u8; 32]) -> Link {
     stored.unwrap_or(Link::new(context.chain.0.0, *chain))
 }
 
-fn open_link(context: &Context<'_, '_>, peer: &Peer) -> Outcome<Link> {
+fn unpaused_link(context: &Context<'_, '_>, peer: &Peer) -> Outcome<Link> {
     Some(link(context, &peer.chain))
         .filter(|link| !link.is_paused)
         .ok_or(Error::BridgePaused.into())
@@ -381,7 +387,7 @@ pub(super) fn repoint(
 }
 
 /// Carries the bridges over to a successor chain.
-pub(super) fn succeed(context: &mut Context<'_, '_>, predecessor: [u8; 32]) {
+pub(super) fn inherit_bridges(context: &mut Context<'_, '_>, predecessor: [u8; 32]) {
     let Some(peers) = context.get(&PEER_IDS, &()) else {
         return;
     };
@@ -425,7 +431,7 @@ fn is_claimed(
     id: u64,
     proof: &[u8],
 ) -> Outcome<(bool, u64)> {
-    let ids = own_ids(context, &open_link(context, peer)?);
+    let ids = own_ids(context, &unpaused_link(context, peer)?);
     let proofs: Vec<Vec<u8>> = if ids.len() == 1 {
         vec![proof.into()]
     } else {
@@ -440,7 +446,8 @@ fn is_claimed(
     ids.into_iter().zip(proofs).try_fold(
         (false, u64::MAX),
         |(is_claimed, earliest), (own, proof)| {
-            let (entry, time) = proven(context, peer, &CLAIMED.key(&(own, id)), &proof)?;
+            let (entry, time) =
+                verify_state_proof(context, peer, &CLAIMED.key(&(own, id)), &proof)?;
             Ok((is_claimed || entry.is_some(), earliest.min(time)))
         },
     )

@@ -22,7 +22,7 @@ use self::state::LOCKED;
 pub use self::state::{BOUND_OUTBOX, CLAIMED, LINKS, Link, OUTBOX, PEERS, Peer, Transfer};
 use crate::framework::module::Sections;
 use crate::modules::prelude::*;
-use crate::payments::once;
+use crate::payments::once_per_reference;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -93,7 +93,7 @@ impl Module for Channels {
                 units,
                 timeout_ms,
                 ref reference,
-            } => once(context, reference, &act.body(), |context| {
+            } => once_per_reference(context, reference, &act.body(), |context| {
                 send(context, peer(context, &chain)?, to, units, timeout_ms)
             }),
             Act::Claim {
@@ -127,7 +127,7 @@ impl Module for Channels {
             .filter(|_| Rule::BridgeLinks.is_active(launch.protocol()))
         {
             launch.run(CHANNELS_MODULE, |context| {
-                execute::succeed(context, predecessor.chain);
+                execute::inherit_bridges(context, predecessor.chain);
                 Ok(())
             })?;
         }

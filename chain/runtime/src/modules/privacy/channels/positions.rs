@@ -3,13 +3,13 @@
 use super::Channels;
 use super::state::LOCKED;
 use super::{OUTBOX, PEERS};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Channels {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(LOCKED, "the bridges")];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         for (_, transfer) in listing.scan_all(&OUTBOX)? {
             let Some(peer) = listing.state.get(&PEERS, &transfer.peer)? else {
                 continue;

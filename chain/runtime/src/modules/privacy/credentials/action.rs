@@ -183,7 +183,7 @@ impl Action for Act {
         }
     }
 
-    fn outgoing(&self, of: AssetId) -> u64 {
+    fn outgoing(&self, wanted_asset: AssetId) -> u64 {
         match *self {
             Self::Open {
                 terms:
@@ -199,7 +199,7 @@ impl Action for Act {
                 ..
             }
             | Self::Pay { asset, units, .. }
-                if asset == of =>
+                if asset == wanted_asset =>
             {
                 units
             }

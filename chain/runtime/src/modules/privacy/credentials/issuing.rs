@@ -4,7 +4,8 @@ use wmall_proofs::credential::{REQUEST_BYTES, SIGNATURE_BYTES, is_issuer_key};
 
 use super::error::Error;
 use super::state::{
-    HOLDERS, Holder, ISSUERS, Issuer, PLAIN, WeeklyCertificate, holder_position, week_of,
+    HOLDERS, Holder, ISSUERS, Issuer, PLAIN_CERTIFICATES, WeeklyCertificate, holder_position,
+    week_of,
 };
 use crate::modules::prelude::*;
 
@@ -16,13 +17,13 @@ const MAX_BACKUP: usize = 256;
 const KEY_WORK: u64 = 64 << 10;
 
 /// Whether `texts` are distinct, and each has 1 to 64 bytes.
-pub(super) fn are_names(texts: &[String]) -> bool {
+pub(super) fn are_valid_names(texts: &[String]) -> bool {
     texts.iter().all(|text| {
         is_text(text, MAX_TEXT) && texts.iter().filter(|other| *other == text).count() == 1
     })
 }
 
-pub(super) fn found(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
+pub(super) fn register_issuer(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
     let sender = context.sender;
     if let Some(known) = context.get(&ISSUERS, &sender) {
         if known == *issuer {
@@ -34,8 +35,8 @@ pub(super) fn found(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
         }
     }
 
-    let fits =
-        (1..=MAX_ATTRIBUTES).contains(&issuer.attributes.len()) && are_names(&issuer.attributes);
+    let fits = (1..=MAX_ATTRIBUTES).contains(&issuer.attributes.len())
+        && are_valid_names(&issuer.attributes);
     require(
         context,
         fits,
@@ -98,7 +99,7 @@ pub(super) fn certify(
     let issuer = context
         .get(&ISSUERS, &context.sender)
         .ok_or(Error::NotCredentialIssuer)?;
-    let now = week_of(context.time.0);
+    let this_week = week_of(context.time.0);
     require(
         context,
         (1..=MAX_CERTIFICATES).contains(&certificates.len()),
@@ -108,7 +109,7 @@ pub(super) fn certify(
     for new in certificates {
         require(
             context,
-            (now..=now.saturating_add(1)).contains(&new.week),
+            (this_week..=this_week.saturating_add(1)).contains(&new.week),
             "a credential is for this week or the next",
         )?;
         let is_plain = new.signature.is_empty() && context.is_active(Rule::PlainCertificates);
@@ -120,15 +121,19 @@ pub(super) fn certify(
             "each attribute needs a value of 1 to 64 bytes",
         )?;
 
-        let is_kept = |old: &WeeklyCertificate| old.week >= now && old.week != new.week;
+        let is_kept = |old: &WeeklyCertificate| old.week >= this_week && old.week != new.week;
         if is_plain {
             let key = (context.sender, issuer.key.clone(), new.holder);
             let kept = context
-                .get(&PLAIN, &key)
+                .get(&PLAIN_CERTIFICATES, &key)
                 .unwrap_or_default()
                 .into_iter()
                 .filter(is_kept);
-            context.put(&PLAIN, &key, &kept.chain([new.clone()]).collect());
+            context.put(
+                &PLAIN_CERTIFICATES,
+                &key,
+                &kept.chain([new.clone()]).collect(),
+            );
             continue;
         }
 

@@ -22,7 +22,7 @@ pub use self::state::{
     WeeklyCertificate, end_of_week, header, holder_position, messages, week_of,
 };
 use crate::modules::prelude::*;
-use crate::payments::once;
+use crate::payments::once_per_reference;
 
 pub(crate) struct Credentials;
 
@@ -43,7 +43,7 @@ impl Module for Credentials {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
-            Act::Found(issuer) => issuing::found(context, &issuer),
+            Act::Found(issuer) => issuing::register_issuer(context, &issuer),
             Act::Apply {
                 issuer,
                 request,
@@ -61,7 +61,7 @@ impl Module for Credentials {
                 asset,
                 units,
                 ref reference,
-            } => once(context, reference, &act.body(), |context| {
+            } => once_per_reference(context, reference, &act.body(), |context| {
                 let pseudonym = purposes::pay(context, purpose, asset, units)?;
                 emit(context, NAME, &Event::Paid { pseudonym });
                 Ok(())
@@ -92,7 +92,7 @@ impl Module for Credentials {
     /// Clears an issuer's key when its account's key is replaced, because the issuer's key derives
     /// from the account's. The issuer must then register again.
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        let account = crate::keys::KeyReplaced::received(caller, request)?.account;
+        let account = crate::keys::KeyReplaced::from_request(caller, request)?.account;
         if let Some(issuer) = context.get(&ISSUERS, &account) {
             context.put(
                 &ISSUERS,

@@ -3,13 +3,13 @@
 use super::Credentials;
 use super::purposes::BUDGETS;
 use super::{Act, PURPOSES, PurposeId};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Credentials {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(BUDGETS, "the budgets of purposes")];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         for (timer, id) in listing.scheduled::<PurposeId>(CREDENTIALS_MODULE)? {
             let purpose = listing.state.get(&PURPOSES, &id)?;
             let Some(allowance) = purpose.and_then(|purpose| purpose.terms.allowance) else {

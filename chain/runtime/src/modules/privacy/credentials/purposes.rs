@@ -1,10 +1,10 @@
 //! Opens purposes, and lets their pseudonyms enrol sessions, pay and vote.
 
 use super::error::Error;
-use super::issuing::{MAX_TEXT, are_names};
+use super::issuing::{MAX_TEXT, are_valid_names};
 use super::state::{
-    Enrolment, HOLDERS, ISSUERS, PLAIN, PSEUDONYMS, PURPOSES, Purpose, PurposeId, PurposeTerms,
-    SESSIONS, holder_position, week_of,
+    Enrolment, HOLDERS, ISSUERS, PLAIN_CERTIFICATES, PSEUDONYMS, PURPOSES, Purpose, PurposeId,
+    PurposeTerms, SESSIONS, holder_position, week_of,
 };
 use crate::assets::MAX_AHEAD_MS;
 use crate::modules::prelude::*;
@@ -65,17 +65,18 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
         "names and values have 1 to 64 bytes",
     )?;
 
-    let is_poll = (2..=MAX_OPTIONS).contains(&terms.options.len()) && are_names(&terms.options);
+    let is_poll =
+        (2..=MAX_OPTIONS).contains(&terms.options.len()) && are_valid_names(&terms.options);
     require(
         context,
         is_poll || terms.options.is_empty(),
         "a poll has 2 to 16 distinct options, each of 1 to 64 bytes",
     )?;
 
-    let lasts = terms.until_ms.saturating_sub(context.time.0);
+    let duration_ms = terms.until_ms.saturating_sub(context.time.0);
     require(
         context,
-        (1..=MAX_AHEAD_MS).contains(&lasts),
+        (1..=MAX_AHEAD_MS).contains(&duration_ms),
         "a purpose closes within the next ten years",
     )?;
 
@@ -113,7 +114,8 @@ pub(super) fn return_budget(context: &mut Context<'_, '_>, id: &PurposeId) -> Ou
         .filter(|allowance| allowance.budget > 0)
     {
         context.give_back(
-            (&budgets, &id.owner),
+            &budgets,
+            &id.owner,
             allowance.asset,
             std::mem::take(&mut allowance.budget),
         )?;
@@ -122,7 +124,7 @@ pub(super) fn return_budget(context: &mut Context<'_, '_>, id: &PurposeId) -> Ou
     Ok(())
 }
 
-fn open_purpose(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<Purpose> {
+fn load_open_purpose(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<Purpose> {
     context
         .get(&PURPOSES, id)
         .filter(|purpose| context.time.0 < purpose.terms.until_ms)
@@ -139,7 +141,7 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
         pseudonym,
         ..
     } = shown;
-    let mut purpose = open_purpose(context, &id)?;
+    let mut purpose = load_open_purpose(context, &id)?;
     let session = context.sender;
     let key = context
         .get(&ISSUERS, &purpose.terms.issuer)
@@ -231,7 +233,7 @@ fn session(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<(Vec<u8>, Enrol
 
 /// Returns the sender's pseudonym in an open purpose, if it has enrolled this week.
 pub(crate) fn pseudonym(context: &Context<'_, '_>, id: &PurposeId) -> Option<Vec<u8>> {
-    open_purpose(context, id)
+    load_open_purpose(context, id)
         .and_then(|_| session(context, id))
         .ok()
         .map(|(pseudonym, _)| pseudonym)
@@ -239,7 +241,7 @@ pub(crate) fn pseudonym(context: &Context<'_, '_>, id: &PurposeId) -> Option<Vec
 
 /// Whether the sender's own account has a certificate for this week that meets the terms of an open purpose.
 pub(crate) fn is_certified(context: &Context<'_, '_>, id: &PurposeId) -> bool {
-    let Ok(Purpose { terms, .. }) = open_purpose(context, id) else {
+    let Ok(Purpose { terms, .. }) = load_open_purpose(context, id) else {
         return false;
     };
 
@@ -252,19 +254,22 @@ pub(crate) fn is_certified(context: &Context<'_, '_>, id: &PurposeId) -> bool {
     else {
         return false;
     };
-    let plain = context.get(&PLAIN, &(terms.issuer, issuer.key, context.sender));
+    let plain = context.get(
+        &PLAIN_CERTIFICATES,
+        &(terms.issuer, issuer.key, context.sender),
+    );
 
     // A plain certificate comes first, so that it can correct a signed one.
     let current = plain
         .into_iter()
         .chain(signed)
         .flatten()
-        .find(|one| one.week == week_of(context.time.0));
-    current.is_some_and(|one| {
+        .find(|certificate| certificate.week == week_of(context.time.0));
+    current.is_some_and(|certificate| {
         terms
             .requires
             .iter()
-            .zip(&one.values)
+            .zip(&certificate.values)
             .all(|(required, value)| required.iter().all(|text| text == value))
     })
 }
@@ -276,7 +281,7 @@ pub(super) fn pay(
     asset: AssetId,
     units: u64,
 ) -> Outcome<Vec<u8>> {
-    open_purpose(context, id)?;
+    load_open_purpose(context, id)?;
     let (pseudonym, _) = session(context, id)?;
     let sender = context.sender;
     require(context, units > 0, AMOUNT_RULE)?;
@@ -285,7 +290,7 @@ pub(super) fn pay(
 }
 
 pub(super) fn vote(context: &mut Context<'_, '_>, id: &PurposeId, option: u8) -> Outcome {
-    let mut purpose = open_purpose(context, id)?;
+    let mut purpose = load_open_purpose(context, id)?;
     let (pseudonym, enrolment) = session(context, id)?;
     ensure(!enrolment.has_voted, Error::AlreadyVoted)?;
     require(

@@ -10,8 +10,10 @@ pub const ISSUERS: Table<AccountId, Issuer> = Table::new(CREDENTIALS_MODULE, "is
 pub const HOLDERS: Table<Position, Holder> = Table::new(CREDENTIALS_MODULE, "holders");
 /// The certificates without a signature, by issuer, its key and holder, so that a new key voids them.
 /// Needs protocol 4.
-pub(super) const PLAIN: Table<(AccountId, Vec<u8>, AccountId), Vec<WeeklyCertificate>> =
-    Table::new(CREDENTIALS_MODULE, "plain");
+pub(super) const PLAIN_CERTIFICATES: Table<
+    (AccountId, Vec<u8>, AccountId),
+    Vec<WeeklyCertificate>,
+> = Table::new(CREDENTIALS_MODULE, "plain");
 /// The purposes.
 pub const PURPOSES: Table<PurposeId, Purpose> = Table::new(CREDENTIALS_MODULE, "purposes");
 /// The pseudonym that an account has enrolled for a purpose.

@@ -1,7 +1,7 @@
 //! Executes the actions of the private module.
 
 use super::error::Error;
-use super::state::{COLLECTIONS, COUNT, Collection, MAX_MEMBERS, READERS};
+use super::state::{COLLECTION_COUNT, COLLECTIONS, Collection, MAX_MEMBERS, READERS};
 use crate::modules::prelude::*;
 
 pub(super) fn create(context: &mut Context<'_, '_>, name: &String, bucket: String) -> Outcome {
@@ -21,7 +21,7 @@ pub(super) fn create(context: &mut Context<'_, '_>, name: &String, bucket: Strin
     )?;
 
     let owner = context.sender;
-    let number = context.get(&COUNT, &()).unwrap_or(0);
+    let number = context.get(&COLLECTION_COUNT, &()).unwrap_or(0);
     context.get(&READERS, &owner).ok_or(Error::NoReaderKey)?;
     if let Some(known) = context.get(&COLLECTIONS, name) {
         return if (known.owner, known.bucket) == (owner, bucket) {
@@ -34,7 +34,11 @@ pub(super) fn create(context: &mut Context<'_, '_>, name: &String, bucket: Strin
         };
     }
 
-    context.put(&COUNT, &(), &number.checked_add(1).ok_or(Code::Overflow)?);
+    context.put(
+        &COLLECTION_COUNT,
+        &(),
+        &number.checked_add(1).ok_or(Code::Overflow)?,
+    );
     context.put(
         &COLLECTIONS,
         name,

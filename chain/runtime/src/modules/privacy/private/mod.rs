@@ -114,7 +114,7 @@ impl Module for Private {
             account,
             reader_key,
             ..
-        } = KeyReplaced::received(caller, request)?;
+        } = KeyReplaced::from_request(caller, request)?;
         match context.get(&READERS, &account).and(reader_key) {
             Some(key) => register(context, &account, &key)?,
             None => context.delete(&READERS, &account),

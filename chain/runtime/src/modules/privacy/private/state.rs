@@ -8,7 +8,7 @@ pub const READERS: Table<AccountId, [u8; 32]> = Table::new(PRIVATE_MODULE, "read
 pub const COLLECTIONS: Table<String, Collection> = Table::new(PRIVATE_MODULE, "collections");
 /// The records, at [`record_position`].
 pub const RECORDS: Table<Position, PrivateRecord> = Table::new(PRIVATE_MODULE, "records");
-pub(super) const COUNT: Table<(), u32> = Table::new(PRIVATE_MODULE, "count");
+pub(super) const COLLECTION_COUNT: Table<(), u32> = Table::new(PRIVATE_MODULE, "count");
 
 /// Maximum number of members of a collection.
 pub const MAX_MEMBERS: usize = 64;

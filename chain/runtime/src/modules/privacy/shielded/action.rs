@@ -90,7 +90,7 @@ pub fn reference_content(
     payee: Option<AccountId>,
     amounts: (u64, u64),
 ) -> [u8; 32] {
-    crate::payments::content_of(&public_part(asset, payee, amounts))
+    crate::payments::content_hash(&public_part(asset, payee, amounts))
 }
 
 impl Action for Act {
@@ -171,9 +171,9 @@ impl Action for Act {
         }
     }
 
-    fn outgoing(&self, of: AssetId) -> u64 {
+    fn outgoing(&self, wanted_asset: AssetId) -> u64 {
         match self {
-            Self::Move(action) if action.asset == of => action.shield,
+            Self::Move(action) if action.asset == wanted_asset => action.shield,
             _ => 0,
         }
     }

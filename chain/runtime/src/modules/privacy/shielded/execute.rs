@@ -13,7 +13,7 @@ use crate::point::POINT;
 use crate::private::READERS;
 
 /// Work of adding one commitment.
-const POINT_WORK: u64 = 1024;
+const COMMITMENT_WORK: u64 = 1024;
 /// Work of comparing the sums of the inputs and the outputs.
 const BALANCE_WORK: u64 = 8192;
 
@@ -37,7 +37,7 @@ pub(super) fn enable(
         .transpose()?;
 
     let at = Position(asset.0.into());
-    let (total, before) = context
+    let (total, previous_auditor) = context
         .get(&POOLS, &at)
         .map_or((0, None), |pool| (pool.total, pool.auditor));
     // An auditor can freeze every note by refusing to sign, which the holders of an unfreezable
@@ -47,7 +47,7 @@ pub(super) fn enable(
         .is_some_and(|terms| terms.freezable);
     require(
         context,
-        total == 0 || before.is_some() || auditor.is_none() || may_freeze,
+        total == 0 || previous_auditor.is_some() || auditor.is_none() || may_freeze,
         "an asset that cannot be frozen gets its first auditor only while the pool is empty",
     )?;
 
@@ -83,7 +83,7 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
     }
 
     let lengths = (SEALED_BYTES, pool.auditor.map_or(0, |_| SEALED_BYTES));
-    let fits = action.spend.len() <= MAX_INPUTS
+    let is_well_formed = action.spend.len() <= MAX_INPUTS
         && action.outputs.len() <= MAX_COMMITMENTS
         && (shield > 0 || !action.spend.is_empty())
         && action.proof.len() == amount::proof_length(action.outputs.len())
@@ -93,7 +93,7 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
             .all(|output| (output.for_owner.len(), output.for_auditor.len()) == lengths);
     require(
         context,
-        fits,
+        is_well_formed,
         "an action spends an amount or up to 16 notes, and creates up to 4 well-formed notes",
     )?;
 
@@ -113,7 +113,7 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
     }
 
     context.charge(
-        POINT_WORK
+        COMMITMENT_WORK
             .saturating_mul(inputs.len().saturating_add(action.outputs.len()) as u64)
             .saturating_add(BALANCE_WORK),
     );

@@ -21,7 +21,7 @@ pub use self::state::{
     HiddenNote, MAX_INPUTS, NOTES, Output, POOLS, Pool, SEALED_BYTES, note_position,
 };
 use crate::modules::prelude::*;
-use crate::payments::once;
+use crate::payments::once_per_reference;
 
 pub(crate) struct Shielded;
 
@@ -50,7 +50,7 @@ impl Module for Shielded {
                     action.outputs.first().map(|output| output.owner),
                 );
                 let content = public_part(action.asset, payee, (action.shield, action.unshield));
-                once(context, &action.reference, &content, |context| {
+                once_per_reference(context, &action.reference, &content, |context| {
                     apply(context, &action)
                 })
             }

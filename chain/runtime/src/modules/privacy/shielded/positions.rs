@@ -3,13 +3,13 @@
 use super::NOTES;
 use super::Shielded;
 use super::state::{POOL, notes_of};
-use crate::framework::positions::Listing;
+use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Shielded {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(POOL, "the hidden amounts")];
 
-    fn list(listing: &mut Listing<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let Some(owner) = listing.owner() else {
             return Ok(());
         };

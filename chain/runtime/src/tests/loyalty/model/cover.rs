@@ -23,7 +23,7 @@ impl Model {
     fn supply(&self, merchant: u8) -> i64 {
         let shop = &self.shops[&merchant];
         let on_cards: i64 = shop.holders.values().map(|holder| holder.balance).sum();
-        self.has(ALICE, merchant) + self.has(BOB, merchant) + on_cards + shop.basket.0
+        self.balance(ALICE, merchant) + self.balance(BOB, merchant) + on_cards + shop.basket.0
     }
 
     fn bought(&self, merchant: u8) -> Lot {
@@ -89,7 +89,7 @@ impl Model {
 
     /// Returns the seller's purchase price for these points, if their value is higher and the
     /// deposit cannot pay the difference.
-    pub(super) fn purchase_price_instead(
+    pub(super) fn fallback_purchase_price(
         &self,
         merchant: u8,
         who: u8,
@@ -160,7 +160,7 @@ impl Model {
             .map(|member| self.holder(merchant, member).clone())
             .filter(|other| other.wallet == Some(wallet));
         let owned =
-            self.has(wallet, merchant) + card.balance + other.map_or(0, |other| other.balance);
+            self.balance(wallet, merchant) + card.balance + other.map_or(0, |other| other.balance);
         let covered = self.shop(merchant).lots.entry(wallet).or_default().points;
         self.take_lot(merchant, wallet, (covered - owned).clamp(0, burnt));
     }

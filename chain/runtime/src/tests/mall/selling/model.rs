@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use super::*;
 
 const SKUS: [&str; 2] = ["mug", "pot"];
-const LIST: [i64; 2] = [10_000, 25_050];
-const PLACES: [&str; 2] = ["", "门店"];
+const LIST_PRICES: [i64; 2] = [10_000, 25_050];
+const LOCATIONS: [&str; 2] = ["", "门店"];
 const PEOPLE: [u8; 4] = [ALICE, BOB, REFERRER, TEA];
-const KINDS: u8 = 23;
+const OPERATION_KINDS: u8 = 23;
 const HALF_LIFE: u64 = 3 * HOUR;
 
 /// An order in the model.
 #[derive(Clone, Default)]
-struct Deal {
+struct ModelOrder {
     buyer: u8,
     /// 0 placed, 1 accepted, 2 shipped, 3 received, 4 returning, 5 disputed, 6 finished.
     stage: u8,
@@ -43,12 +43,12 @@ struct Model {
     services: [bool; 2],
     coupon: Option<Coupon>,
     blocked: BTreeSet<u8>,
-    deals: Vec<Deal>,
+    deals: Vec<ModelOrder>,
     /// The good orders and the lost disputes of each party.
     conduct: BTreeMap<u8, [u64; 2]>,
     referrers: BTreeMap<u8, u8>,
     /// The start time of the reward campaign.
-    since: Option<u64>,
+    campaign_start_ms: Option<u64>,
     /// The balance of each pool, and what is left of its budget.
     funds: [[i64; 2]; 2],
     claimable: BTreeMap<u8, i64>,
@@ -61,7 +61,7 @@ struct Model {
 }
 
 /// The sender, the action, and whether it succeeds.
-type Expected = (u8, Body, bool);
+type ExpectedAction = (u8, Body, bool);
 
 fn lines(units: [i64; 2]) -> Vec<(&'static str, u32)> {
     SKUS.into_iter()
@@ -81,7 +81,7 @@ impl Model {
     }
 
     fn reward(&mut self, seller: u8, customer: u8, fee: i64) {
-        let Some(elapsed) = self.since.map(|since| self.now - since) else {
+        let Some(elapsed) = self.campaign_start_ms.map(|since| self.now - since) else {
             return;
         };
 
@@ -102,25 +102,25 @@ impl Model {
         }
     }
 
-    fn place(&mut self, buyer: u8, [mugs, pots, choice]: [i64; 3]) -> Expected {
+    fn place(&mut self, buyer: u8, [mugs, pots, choice]: [i64; 3]) -> ExpectedAction {
         let place = choice as usize % 2;
         let kept = [mugs, pots / 2];
         let prices = [0, 1].map(|at| match self.sales[at] {
             Some(sale) if sale.from_ms <= self.now && self.now < sale.until_ms => sale.price as i64,
-            _ => LIST[at],
+            _ => LIST_PRICES[at],
         });
         let places = self
             .services
             .map(|is_service| if is_service { 0 } else { place });
         let goods = value(prices, kept);
-        let mut deal = Deal {
+        let mut deal = ModelOrder {
             buyer,
             prices,
             places,
             kept,
             goods,
             has_coupon: choice > 1,
-            ..Deal::default()
+            ..ModelOrder::default()
         };
 
         let mut is_ok = goods > 0
@@ -188,7 +188,7 @@ impl Model {
 
     /// Adds `units` to the available and the reserved count, each multiplied by its entry in
     /// `signs`.
-    fn move_stock(&mut self, deal: &Deal, units: [i64; 2], signs: [i64; 2]) {
+    fn move_stock(&mut self, deal: &ModelOrder, units: [i64; 2], signs: [i64; 2]) {
         for (at, units) in units.into_iter().enumerate() {
             let [available, reserved] = &mut self.stock[deal.places[at]][at];
             *reserved += signs[1] * units;
@@ -196,7 +196,7 @@ impl Model {
         }
     }
 
-    fn close(&mut self, deal: &mut Deal) {
+    fn close(&mut self, deal: &mut ModelOrder) {
         let kept = deal.goods - deal.discount + deal.postage - deal.refunded;
         let commission = deal.referrers[0].map_or(0, |_| (kept - deal.postage).max(0) / 20);
         let second = deal.referrers[1].map_or(0, |_| commission / 4);
@@ -214,7 +214,7 @@ impl Model {
     }
 
     /// Takes the oldest open order one step further.
-    fn advance(&mut self, [mugs, pots, choice]: [i64; 3]) -> Option<Expected> {
+    fn advance_order(&mut self, [mugs, pots, choice]: [i64; 3]) -> Option<ExpectedAction> {
         let at = self.deals.iter().position(|deal| deal.stage < 6)?;
         let mut deal = self.deals[at].clone();
         let paid = deal.goods - deal.discount + deal.postage;
@@ -237,7 +237,7 @@ impl Model {
                 deal.returning = back;
                 (deal.buyer, send_back(&lines(back)), 4)
             }
-            3 if pots == 0 => (deal.buyer, object(), 5),
+            3 if pots == 0 => (deal.buyer, raise_dispute(), 5),
             3 => (deal.buyer, Step::Close, 6),
             4 => {
                 self.move_stock(&deal, deal.returning, [1, 0]);
@@ -269,7 +269,7 @@ impl Model {
         if stage == 6 {
             self.close(&mut deal);
         }
-        self.deals[at] = Deal { stage, ..deal };
+        self.deals[at] = ModelOrder { stage, ..deal };
 
         // The model's orders start at 21, because the setup places 20 orders to fill the provider's
         // report.
@@ -277,7 +277,7 @@ impl Model {
     }
 
     /// Applies an operation that changes the shop's settings or stock.
-    fn manage(&mut self, kind: u8, buyer: u8, [a, b, c]: [i64; 3]) -> Expected {
+    fn manage_shop(&mut self, kind: u8, buyer: u8, [a, b, c]: [i64; 3]) -> ExpectedAction {
         let merchant = account(TEA);
         let at = a as usize % 2;
         let mut is_ok = true;
@@ -295,7 +295,7 @@ impl Model {
                 let second_level_bps = if b > 0 { 2500 } else { 0 };
                 let policy = Policy {
                     methods: vec![post, pick_up()],
-                    locations: vec![PLACES[1].into()],
+                    locations: vec![LOCATIONS[1].into()],
                     verification: None,
                     second_level_bps,
                 };
@@ -310,7 +310,7 @@ impl Model {
                     from_ms,
                     until_ms: from_ms + HOUR,
                 });
-                is_ok = 4001 * b < LIST[at] && !(is_running && b > 0 && c > 0);
+                is_ok = 4001 * b < LIST_PRICES[at] && !(is_running && b > 0 && c > 0);
                 Mall::SetSales {
                     merchant,
                     markdowns: vec![Markdown {
@@ -376,7 +376,7 @@ impl Model {
                     8 => (Movement::Count, units - reserved),
                     9 => (Movement::WriteOff, available - units),
                     _ => (
-                        Movement::MoveTo(PLACES[1 - place].into()),
+                        Movement::MoveTo(LOCATIONS[1 - place].into()),
                         available - units,
                     ),
                 };
@@ -384,7 +384,7 @@ impl Model {
                 self.stock[1 - place][at][0] += if kind == 10 { units } else { 0 };
                 return (
                     TILL,
-                    inventory(PLACES[place], movement, &[(SKUS[at], units as u32)]),
+                    inventory(LOCATIONS[place], movement, &[(SKUS[at], units as u32)]),
                     kind < 9 || left >= 0,
                 );
             }
@@ -392,16 +392,16 @@ impl Model {
         (FINANCE, act.body(), is_ok)
     }
 
-    fn apply(&mut self, kind: u8, buyer: u8, numbers @ [a, b, _]: [i64; 3]) -> Expected {
+    fn apply(&mut self, kind: u8, buyer: u8, numbers @ [a, b, _]: [i64; 3]) -> ExpectedAction {
         let at = a as usize % 2;
         let (funder, pool) = FUNDERS[at];
         let who = PEOPLE[a as usize];
         let units = (b + 1) * 15 * ONE_WMALL as i64;
 
         match kind {
-            0..=10 => self.manage(kind, buyer, numbers),
+            0..=10 => self.manage_shop(kind, buyer, numbers),
             11 => {
-                self.since = Some(self.now);
+                self.campaign_start_ms = Some(self.now);
                 self.funds = [[self.funds[0][0], units], [self.funds[1][0], units / 3]];
                 let campaign = Campaign {
                     community: units as u64,
@@ -502,7 +502,7 @@ impl Model {
             }
             21 => self.place(buyer, numbers),
             _ => self
-                .advance(numbers)
+                .advance_order(numbers)
                 .unwrap_or_else(|| self.place(buyer, numbers)),
         }
     }
@@ -526,7 +526,7 @@ impl Model {
             merchant,
             skus: SKUS.map(Into::into).into(),
         }) {
-            stock[usize::from(found.location == PLACES[1])][usize::from(found.sku == SKUS[1])] =
+            stock[usize::from(found.location == LOCATIONS[1])][usize::from(found.sku == SKUS[1])] =
                 [found.stock.available as i64, found.stock.reserved as i64];
         }
         assert_eq!(
@@ -556,7 +556,7 @@ impl Model {
 
 #[test]
 fn random_histories_of_protocol_4_match_the_model() {
-    let mut base = Chain::selling().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
+    let mut base = Chain::with_data_provider().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     base.ok(TEA, list(TEA, vec![product("pin", 1, 20)]));
     let buyers = base.new_buyers(20);
     base.sell_to(buyers.map(|who| (who, vec![("pin", 1)])));
@@ -593,7 +593,7 @@ fn random_histories_of_protocol_4_match_the_model() {
             chain.now += u64::from(random[0] % 4) * MINUTE;
             model.now = chain.time() + 1;
 
-            let kind = (random[1] % (2 * KINDS)).min(KINDS);
+            let kind = (random[1] % (2 * OPERATION_KINDS)).min(OPERATION_KINDS);
             let mut next = model.clone();
             let (sender, body, is_ok) = next.apply(
                 kind,
@@ -625,7 +625,7 @@ fn random_histories_of_protocol_4_match_the_model() {
     }
 
     assert!(
-        seen.len() > KINDS.into() && partial_refunds > 0,
+        seen.len() > OPERATION_KINDS.into() && partial_refunds > 0,
         "only these operations ever succeeded: {seen:?}"
     );
 }

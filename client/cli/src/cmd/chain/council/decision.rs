@@ -7,7 +7,7 @@ use wmall_ledger::json::DecimalPairs;
 use wmall_ledger::{Parameters, Runtime, Transaction, Unsigned, show_key};
 
 use super::parameters::parameter_rows;
-use crate::cmd::chain::amount::Labels;
+use crate::cmd::chain::amount::AssetLabels;
 use crate::cmd::prelude::*;
 
 /// A council decision and its signatures.
@@ -62,7 +62,7 @@ enum ShownAct {
 
 /// Decodes a decision that belongs to a module other than `council`. Returns `None` if the
 /// transaction is not such a decision.
-fn of_module(Unsigned { sender, body, .. }: &Unsigned, summary: String) -> Option<ShownAct> {
+fn module_action(Unsigned { sender, body, .. }: &Unsigned, summary: String) -> Option<ShownAct> {
     let (name, action) =
         decode_act(body).filter(|_| has_decisions(body) && *sender == wmall_ledger::council())?;
     Some(ShownAct::Module {
@@ -91,7 +91,8 @@ pub(super) async fn show(
         return Err(wmall_client::InvalidDraft::NoDecision.into());
     }
 
-    let (examined, needs_proposal) = tokio::join!(examine(chain, decision), is_handed_over(chain));
+    let (examined, needs_proposal) =
+        tokio::join!(examine_decision(chain, decision), is_handed_over(chain));
     let (shown, change) = examined?;
     context.format.print(&shown, |shown| match needs_proposal {
         true => {
@@ -103,12 +104,12 @@ pub(super) async fn show(
 
 /// Decodes a decision, and describes how it changes the chain's current state. If no validator
 /// responds, the comparison with the current state is omitted.
-pub(crate) async fn examine(
+pub(crate) async fn examine_decision(
     chain: &ChainClient,
     decision: &Transaction,
 ) -> Outcome<(Decision, String)> {
     let unsigned = &decision.unsigned;
-    let foreign =
+    let unknown_decision =
         || Failure::usage("this transaction is not a council decision that this release knows");
     let (council, seats, current) =
         tokio::join!(chain.council(), chain.validators(), chain.parameters());
@@ -123,11 +124,11 @@ pub(crate) async fn examine(
                 format!("{all}\n{name:<11}{}", part.render(style))
             })
     };
-    let summary = Labels::render(chain, lines).await;
+    let summary = AssetLabels::render(chain, lines).await;
 
     let same_seats = |act| (act, Vec::new(), Some(Vec::new()));
     let (act, added, removed) = match Act::of(&unsigned.body) {
-        None => same_seats(of_module(unsigned, summary.clone()).ok_or_else(foreign)?),
+        None => same_seats(module_action(unsigned, summary.clone()).ok_or_else(unknown_decision)?),
         Some(Act::Membership { keys, joining }) => {
             let address = |key| {
                 joining
@@ -135,16 +136,17 @@ pub(crate) async fn examine(
                     .find(|ready| ready.key == key)
                     .map(|ready| ready.address.clone())
             };
-            let now: Option<Vec<Hex>> = seats
+            let current_keys: Option<Vec<Hex>> = seats
                 .ok()
                 .map(|view| view.seats.iter().map(|seat| seat.key).collect());
             let is_new = |key: &Hex| {
-                now.as_ref()
+                current_keys
+                    .as_ref()
                     .map_or_else(|| address(key.0).is_some(), |now| !now.contains(key))
             };
 
             let added = keys.iter().copied().map(Hex).filter(is_new).collect();
-            let removed = now.map(|now| {
+            let removed = current_keys.map(|now| {
                 now.into_iter()
                     .filter(|key| !keys.contains(&key.0))
                     .collect()
@@ -196,12 +198,12 @@ pub(crate) async fn examine(
         removed,
         act,
     };
-    let change = shown.change(current.as_ref().ok(), summary);
+    let change = shown.describe_change(current.as_ref().ok(), summary);
     Ok((shown, change))
 }
 
 impl Decision {
-    fn change(&self, current: Option<&ParametersView>, summary: String) -> String {
+    fn describe_change(&self, current: Option<&ParametersView>, summary: String) -> String {
         let meaning = |name: &str| {
             Modules
                 .parameters()

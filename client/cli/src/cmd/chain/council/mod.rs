@@ -14,11 +14,11 @@ use wmall_client::{PlanError, SigningAs, harm_of_membership};
 use wmall_ledger::{MAX_LANES, Transaction, decode, encode, show_key};
 use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
 
-pub(crate) use self::decision::{Decision, examine};
+pub(crate) use self::decision::{Decision, examine_decision};
 pub(crate) use self::parameters::AllParameters;
 pub(crate) use self::upgrade::check_upgrade;
-use super::account::{Recipient, SignArgs, load, parse_key};
-use super::amount::{AmountArgs, AssetOf, Labels};
+use super::account::{Recipient, SignArgs, load_key_file, parse_key};
+use super::amount::{AmountArgs, AssetArg, AssetLabels};
 use super::draft::check_replaceable;
 use crate::cmd::prelude::*;
 
@@ -102,7 +102,7 @@ pub(crate) enum CouncilCommand {
         amount: AmountArgs,
         /// Symbol or id of the asset. [default: the asset in which fees are paid]
         #[arg(long)]
-        asset: Option<AssetOf>,
+        asset: Option<AssetArg>,
         #[command(flatten)]
         out: DecisionFile,
     },
@@ -170,7 +170,7 @@ pub(crate) async fn run(
             save_draft(context, chain, &decision, &out).await
         }
         CouncilCommand::Parameters { set, out, lane } => {
-            let (next, act) = AllParameters::after(chain, &set).await?;
+            let (next, act) = AllParameters::with_changes(chain, &set).await?;
             let Some(out) = out else {
                 if !set.is_empty() {
                     context.confirm("note: this is a preview; --out writes a draft");
@@ -190,7 +190,7 @@ pub(crate) async fn run(
             save_draft(context, chain, &decision, &out).await
         }
         CouncilCommand::Upgrade { out } => {
-            let decision = draft(chain, upgrade::collect(chain).await?.body(), 0).await?;
+            let decision = draft(chain, upgrade::collect_support(chain).await?.body(), 0).await?;
             save_draft(context, chain, &decision, &out).await
         }
         CouncilCommand::Permit {
@@ -210,8 +210,9 @@ pub(crate) async fn run(
             asset,
             out,
         } => {
-            let of_fees = AssetOf::Id(wmall_ledger::AssetId(chain.parameters().await?.fees.asset));
-            let (asset, units) = amount.of(chain, &asset.unwrap_or(of_fees)).await?;
+            let fee_asset =
+                AssetArg::Id(wmall_ledger::AssetId(chain.parameters().await?.fees.asset));
+            let (asset, units) = amount.resolve(chain, &asset.unwrap_or(fee_asset)).await?;
             let act = Act::SpendFees {
                 asset,
                 to: to.checked(chain).await?,
@@ -221,7 +222,7 @@ pub(crate) async fn run(
         }
         CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
         CouncilCommand::Sign { sign, force, file } => {
-            let key = load(&sign.key)?;
+            let key = load_key_file(&sign.key)?;
             let role = if force {
                 SigningAs::LaterCouncil
             } else {
@@ -325,7 +326,7 @@ pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bo
 }
 
 /// Writes a validator's signed statement that it is ready to join the validator set.
-pub(crate) async fn ready(
+pub(crate) async fn write_ready_statement(
     chain: &ChainClient,
     key: &KeyFile,
     address: &wmall_proto::Address,
@@ -386,7 +387,7 @@ async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction
         }
         Err(PlanError::Rejected(why)) => {
             return Err(
-                invalid_draft(Labels::render(chain, |style| why.render(style)).await)
+                invalid_draft(AssetLabels::render(chain, |style| why.render(style)).await)
                     .hint(why.result().hint),
             );
         }

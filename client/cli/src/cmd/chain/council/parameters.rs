@@ -8,7 +8,7 @@ use wmall_ledger::{ModuleParameter, NEWEST_PROTOCOL, Runtime};
 use crate::cmd::prelude::*;
 
 /// Sets one parameter, by its name in `chain.toml`. Returns the name and the value.
-fn change(parameters: &mut ParametersView, text: &String) -> Outcome<(String, u64)> {
+fn set_parameter(parameters: &mut ParametersView, text: &String) -> Outcome<(String, u64)> {
     let malformed = || {
         Failure::usage(format!(
             "{text:?} is not NAME=NUMBER with a known parameter name; run the command without --set to \
@@ -69,15 +69,18 @@ pub(crate) struct AllParameters {
 
 impl AllParameters {
     /// Applies `NAME=NUMBER` changes to the current parameters. Also returns the decision that makes them.
-    pub(super) async fn after(chain: &ChainClient, changes: &[String]) -> Outcome<(Self, Act)> {
+    pub(super) async fn with_changes(
+        chain: &ChainClient,
+        changes: &[String],
+    ) -> Outcome<(Self, Act)> {
         // Validators of release 0.1.0 have no module parameters.
         let mut all = Self {
             chain: chain.parameters().await?,
             modules: chain.module_parameters().await.unwrap_or_default(),
         };
 
-        let mut of_chain = Vec::new();
-        let mut of_modules = Vec::new();
+        let mut chain_changes = Vec::new();
+        let mut module_changes = Vec::new();
         for text in changes {
             let (name, number) = text.split_once('=').unwrap_or_default();
             let Some((known, value)) = all
@@ -86,14 +89,14 @@ impl AllParameters {
                 .find(|known| known.name == name.trim())
                 .zip(number.trim().parse().ok())
             else {
-                of_chain.push(change(&mut all.chain, text)?);
+                chain_changes.push(set_parameter(&mut all.chain, text)?);
                 continue;
             };
 
             ModuleParameter::check(Modules.parameters(), NEWEST_PROTOCOL, &known.name, value)
                 .map_err(Failure::usage)?;
             known.next = Some(value);
-            of_modules.push((known.name.clone(), value));
+            module_changes.push((known.name.clone(), value));
         }
 
         // From protocol 4 on, the chain's own parameters can be set by name, which leaves the
@@ -103,10 +106,10 @@ impl AllParameters {
             .ok()
             .and_then(|status| status.protocol)
             .is_some_and(|protocol| protocol.current >= 4);
-        let act = match of_modules.len() {
-            0 if takes_names => Act::ModuleParameters(of_chain),
+        let act = match module_changes.len() {
+            0 if takes_names => Act::ModuleParameters(chain_changes),
             0 => Act::Parameters((&all.chain).into()),
-            count if count == changes.len() => Act::ModuleParameters(of_modules),
+            count if count == changes.len() => Act::ModuleParameters(module_changes),
             _ => {
                 return Err(Failure::usage(
                     "module parameters and the chain's own parameters need separate drafts",
@@ -118,7 +121,7 @@ impl AllParameters {
     }
 
     pub(super) fn table(&self) -> String {
-        let of_modules = self.modules.iter().map(
+        let module_rows = self.modules.iter().map(
             |ModuleParameterView {
                  name, value, next, ..
              }| {
@@ -132,7 +135,7 @@ impl AllParameters {
         );
         table(
             &["parameter", "value"],
-            parameter_rows(&self.chain).into_iter().chain(of_modules),
+            parameter_rows(&self.chain).into_iter().chain(module_rows),
         )
     }
 }

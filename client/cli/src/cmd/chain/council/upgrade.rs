@@ -43,7 +43,7 @@ async fn check_no_election(chain: &ChainClient) -> Outcome {
 }
 
 /// Returns the decision that activates the next version, if enough validators announce support for it now.
-pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
+pub(super) async fn collect_support(chain: &ChainClient) -> Outcome<Act> {
     let seats = chain.validators().await?.seats;
     let id = chain.genesis().id();
     let statuses: Vec<_> = chain
@@ -75,7 +75,7 @@ pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
 
     let protocol = current.saturating_add(1);
     let mut support = Vec::new();
-    let mut lacking = Vec::new();
+    let mut missing_support = Vec::new();
     let tolerated = if is_handed_over(chain).await {
         faulty(seats.len())
     } else {
@@ -91,13 +91,17 @@ pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
             status,
         ) {
             (Some(announced), _) => support.push(announced),
-            (None, Some(status)) => lacking.push(format!("{} runs an older release", status.name)),
-            (None, None) => lacking.push(format!("{} does not respond", show_key(&seat.key.0))),
+            (None, Some(status)) => {
+                missing_support.push(format!("{} runs an older release", status.name))
+            }
+            (None, None) => {
+                missing_support.push(format!("{} does not respond", show_key(&seat.key.0)))
+            }
         }
     }
 
-    if lacking.len() <= tolerated {
-        lacking.iter().for_each(|why| {
+    if missing_support.len() <= tolerated {
+        missing_support.iter().for_each(|why| {
             eprintln!("warning: {why}; a validator with an older release stops at the upgrade")
         });
         return Ok(Act::Upgrade { protocol, support });
@@ -105,7 +109,7 @@ pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
 
     Err(Failure::refused(format!(
         "not every validator supports protocol {protocol}: {}",
-        lacking.join("; ")
+        missing_support.join("; ")
     ))
     .hint("upgrade and start all validators, and list all of them under `[chain] validators`"))
 }
@@ -125,5 +129,5 @@ pub(crate) async fn check_upgrade(chain: &ChainClient, body: &Body) -> Outcome {
         return Ok(());
     }
 
-    collect(chain).await.map(drop)
+    collect_support(chain).await.map(drop)
 }

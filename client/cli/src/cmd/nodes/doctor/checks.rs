@@ -10,15 +10,15 @@ use wmall_proto::network::Link;
 use crate::output::bytes;
 
 /// Open-file limit that a data node with a few disks needs.
-const OPEN_FILES: u64 = 65_536;
+const MIN_OPEN_FILES: u64 = 65_536;
 /// Socket buffer size that the kernel should allow, in bytes.
-const SOCKET_BUFFER: u64 = 8 << 20;
+const MIN_SOCKET_BUFFER: u64 = 8 << 20;
 /// Sync latency above which the disk slows down every upload.
 const SLOW_SYNC: Duration = Duration::from_millis(20);
 /// Sync latency that no real disk achieves. A faster sync only reached a cache or memory.
 const IMPOSSIBLE_SYNC: Duration = Duration::from_micros(5);
 const MIN_FREE_BYTES: u64 = 20 << 30;
-const CLOCK_OFF_MS: u64 = 1_000;
+const MAX_CLOCK_SKEW_MS: u64 = 1_000;
 const MIN_CERTIFICATE_VALIDITY: Duration = Duration::from_secs(86_400);
 /// File systems that are not durable or not local, by their `statfs(2)` type.
 const UNSUITABLE_FILE_SYSTEMS: [(u64, &str); 4] = [
@@ -29,14 +29,14 @@ const UNSUITABLE_FILE_SYSTEMS: [(u64, &str); 4] = [
 ];
 
 /// Facts about a machine.
-pub(super) struct Facts {
+pub(super) struct MachineFacts {
     pub(super) has_avx2: bool,
     /// Hard limit on open files, or `None` if unlimited.
     pub(super) open_files: Option<u64>,
     pub(super) receive_buffer: Option<u64>,
     pub(super) send_buffer: Option<u64>,
     pub(super) is_clock_synchronized: Option<bool>,
-    pub(super) disk: Disk,
+    pub(super) disk: DiskFacts,
     /// The node's listen addresses, each with whether it is free.
     pub(super) ports: Vec<(String, bool)>,
     /// Remaining validity of the node's certificate. `None` if no node was given or the node has no
@@ -47,19 +47,19 @@ pub(super) struct Facts {
 }
 
 /// Facts about the disk that the data directory is on.
-pub(super) struct Disk {
+pub(super) struct DiskFacts {
     /// Median time to write and sync 4 KiB.
-    pub(super) sync: Duration,
+    pub(super) sync_latency: Duration,
     pub(super) free: u64,
     pub(super) size: u64,
     /// File system type, as reported by `statfs(2)`.
-    pub(super) kind: u64,
+    pub(super) fs_type: u64,
 }
 
 /// Facts gathered by connecting to the cluster.
 pub(super) struct ClusterFacts {
     /// Absolute difference between the local clock and the cluster's, in milliseconds.
-    pub(super) off_ms: u64,
+    pub(super) clock_skew_ms: u64,
     /// Remaining validity of the user's certificate.
     pub(super) certificate: Duration,
     /// Distinct versions that the cluster's nodes run.
@@ -139,7 +139,7 @@ pub(super) fn evaluate_link(Link { from, to, path }: &Link) -> Check {
 }
 
 /// Runs every check against the gathered facts.
-pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
+pub(super) fn evaluate(facts: &MachineFacts) -> Vec<Check> {
     let mut checks = vec![
         check(
             "processor",
@@ -154,7 +154,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
         ),
         check(
             "open files",
-            poor_if(facts.open_files.is_some_and(|limit| limit < OPEN_FILES)),
+            poor_if(facts.open_files.is_some_and(|limit| limit < MIN_OPEN_FILES)),
             facts
                 .open_files
                 .map_or_else(|| "no limit".into(), |limit| limit.to_string()),
@@ -180,7 +180,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
         );
         checks.push(check(
             what,
-            poor_if(granted.is_some_and(|g| g < SOCKET_BUFFER)),
+            poor_if(granted.is_some_and(|g| g < MIN_SOCKET_BUFFER)),
             found,
             advice,
         ));
@@ -217,7 +217,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
         )
     }));
 
-    let of_node = |certificate: &Result<Duration, String>| match certificate {
+    let check_node_certificate = |certificate: &Result<Duration, String>| match certificate {
         Ok(left) => evaluate_certificate(
             "node's certificate",
             *left,
@@ -230,7 +230,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
             "get a new certificate with a join token: `init --join`",
         ),
     };
-    checks.extend(facts.certificate.as_ref().map(of_node));
+    checks.extend(facts.certificate.as_ref().map(check_node_certificate));
 
     match &facts.cluster {
         Some(cluster) => checks.extend(evaluate_cluster(cluster)),
@@ -243,23 +243,23 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
     checks
 }
 
-fn evaluate_certificate(what: &'static str, left: Duration, advice: &'static str) -> Check {
-    let found = format!("valid for {} days", left.as_secs() / 86_400);
+fn evaluate_certificate(what: &'static str, remaining: Duration, advice: &'static str) -> Check {
+    let found = format!("valid for {} days", remaining.as_secs() / 86_400);
     check(
         what,
-        poor_if(left < MIN_CERTIFICATE_VALIDITY),
+        poor_if(remaining < MIN_CERTIFICATE_VALIDITY),
         found,
         advice,
     )
 }
 
-fn evaluate_disk(disk: &Disk) -> [Check; 3] {
+fn evaluate_disk(disk: &DiskFacts) -> [Check; 3] {
     let unfit = UNSUITABLE_FILE_SYSTEMS
         .iter()
-        .find(|(kind, _)| *kind == disk.kind)
+        .find(|(kind, _)| *kind == disk.fs_type)
         .map(|(_, name)| *name);
     let file_system = unfit.map_or_else(|| "is suitable".into(), |name| format!("is {name}"));
-    let sync = match disk.sync {
+    let sync = match disk.sync_latency {
         took if took < IMPOSSIBLE_SYNC => Verdict::Wrong,
         took => poor_if(took > SLOW_SYNC),
     };
@@ -278,7 +278,7 @@ fn evaluate_disk(disk: &Disk) -> [Check; 3] {
         check(
             "durable writes",
             sync,
-            format!("{:.2} ms for 4 KiB", disk.sync.as_secs_f64() * 1e3),
+            format!("{:.2} ms for 4 KiB", disk.sync_latency.as_secs_f64() * 1e3),
             "check `smartctl -a` and `iostat -x 1`; a near-zero time means that the disk does not really \
              sync",
         ),
@@ -293,7 +293,7 @@ fn evaluate_disk(disk: &Disk) -> [Check; 3] {
 
 fn evaluate_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
     let ClusterFacts {
-        off_ms,
+        clock_skew_ms: off_ms,
         certificate,
         releases,
     } = match cluster {
@@ -326,7 +326,7 @@ fn evaluate_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
         ),
         check(
             "clock by the cluster's",
-            poor_if(*off_ms > CLOCK_OFF_MS),
+            poor_if(*off_ms > MAX_CLOCK_SKEW_MS),
             format!("{off_ms} ms off the cluster's clock"),
             "timedatectl set-ntp true",
         ),
@@ -342,18 +342,18 @@ fn evaluate_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
 mod tests {
     use super::*;
 
-    fn good() -> Facts {
-        Facts {
+    fn healthy_machine() -> MachineFacts {
+        MachineFacts {
             has_avx2: true,
             open_files: Some(1 << 20),
-            receive_buffer: Some(SOCKET_BUFFER),
-            send_buffer: Some(SOCKET_BUFFER),
+            receive_buffer: Some(MIN_SOCKET_BUFFER),
+            send_buffer: Some(MIN_SOCKET_BUFFER),
             is_clock_synchronized: Some(true),
-            disk: Disk {
-                sync: Duration::from_millis(1),
+            disk: DiskFacts {
+                sync_latency: Duration::from_millis(1),
                 free: 1 << 40,
                 size: 2 << 40,
-                kind: 0xef53,
+                fs_type: 0xef53,
             },
             ports: vec![("127.0.0.1:7400".into(), true)],
             certificate: None,
@@ -364,15 +364,15 @@ mod tests {
     fn cluster(version: &str) -> ClusterFacts {
         let releases = BTreeSet::from([version.to_string()]);
         ClusterFacts {
-            off_ms: 3,
+            clock_skew_ms: 3,
             certificate: Duration::from_secs(86_400 * 20),
             releases,
         }
     }
 
     /// Applies `change` to a healthy machine, and returns the checks that fail with their outcomes.
-    fn found(change: impl FnOnce(&mut Facts)) -> Vec<(&'static str, Verdict)> {
-        let mut facts = good();
+    fn failed_checks(change: impl FnOnce(&mut MachineFacts)) -> Vec<(&'static str, Verdict)> {
+        let mut facts = healthy_machine();
         change(&mut facts);
         let checks = evaluate(&facts)
             .into_iter()
@@ -381,62 +381,67 @@ mod tests {
     }
 
     #[test]
-    fn each_fact_is_judged_by_itself() {
-        let disk = |change: fn(&mut Disk)| found(|facts| change(&mut facts.disk));
-        assert_eq!(found(|_| {}), []);
+    fn each_problem_fails_only_its_own_check() {
+        let disk = |change: fn(&mut DiskFacts)| failed_checks(|facts| change(&mut facts.disk));
+        assert_eq!(failed_checks(|_| {}), []);
         assert_eq!(
-            found(|f| (f.is_clock_synchronized, f.receive_buffer, f.cluster) = (None, None, None)),
+            failed_checks(
+                |f| (f.is_clock_synchronized, f.receive_buffer, f.cluster) = (None, None, None)
+            ),
             []
         );
 
         assert_eq!(
-            found(|f| f.has_avx2 = false),
+            failed_checks(|f| f.has_avx2 = false),
             [("processor", Verdict::Poor)]
         );
         assert_eq!(
-            found(|f| f.open_files = Some(1024)),
+            failed_checks(|f| f.open_files = Some(1024)),
             [("open files", Verdict::Poor)]
         );
         assert_eq!(
-            found(|f| f.send_buffer = Some(212_992)),
+            failed_checks(|f| f.send_buffer = Some(212_992)),
             [("send buffers", Verdict::Poor)]
         );
         assert_eq!(
-            found(|f| f.is_clock_synchronized = Some(false)),
+            failed_checks(|f| f.is_clock_synchronized = Some(false)),
             [("clock", Verdict::Poor)]
         );
 
         assert_eq!(
-            disk(|d| d.kind = 0x0102_1994),
+            disk(|d| d.fs_type = 0x0102_1994),
             [("file system", Verdict::Wrong)]
         );
         assert_eq!(
-            disk(|d| d.sync = Duration::from_millis(30)),
+            disk(|d| d.sync_latency = Duration::from_millis(30)),
             [("durable writes", Verdict::Poor)]
         );
         assert_eq!(
-            disk(|d| d.sync = Duration::from_nanos(300)),
+            disk(|d| d.sync_latency = Duration::from_nanos(300)),
             [("durable writes", Verdict::Wrong)]
         );
         assert_eq!(disk(|d| d.free = 0), [("room", Verdict::Poor)]);
 
-        assert_eq!(found(|f| f.ports[0].1 = false), [("port", Verdict::Poor)]);
-        let of_node = |certificate| found(|f| f.certificate = Some(certificate));
         assert_eq!(
-            of_node(Ok(Duration::from_secs(60))),
+            failed_checks(|f| f.ports[0].1 = false),
+            [("port", Verdict::Poor)]
+        );
+        let with_certificate = |certificate| failed_checks(|f| f.certificate = Some(certificate));
+        assert_eq!(
+            with_certificate(Ok(Duration::from_secs(60))),
             [("node's certificate", Verdict::Poor)]
         );
         assert_eq!(
-            of_node(Err("no file".into())),
+            with_certificate(Err("no file".into())),
             [("node's certificate", Verdict::Wrong)]
         );
 
         assert_eq!(
-            found(|f| f.cluster = Some(Ok(cluster("0.0.1")))),
+            failed_checks(|f| f.cluster = Some(Ok(cluster("0.0.1")))),
             [("version", Verdict::Poor)]
         );
         assert_eq!(
-            found(|f| f.cluster = Some(Err("no way".into()))),
+            failed_checks(|f| f.cluster = Some(Err("no way".into()))),
             [("cluster", Verdict::Wrong)]
         );
     }

@@ -19,13 +19,13 @@ use crate::cmd::cluster::health::{chain_network, store_network};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::table;
-use checks::{ClusterFacts, Disk, Facts, Verdict, evaluate, evaluate_link};
+use checks::{ClusterFacts, DiskFacts, MachineFacts, Verdict, evaluate, evaluate_link};
 
 pub(crate) use self::checks::Check;
 
 /// Number of test writes that measure the disk, and the size of each in bytes.
-const WRITES: usize = 32;
-const WRITE: usize = 4096;
+const PROBE_WRITES: usize = 32;
+const PROBE_WRITE_BYTES: usize = 4096;
 /// Timeout for external tools such as `timedatectl`.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Name of the temporary file that the test writes go to.
@@ -42,15 +42,11 @@ pub(crate) struct DoctorArgs {
     pub(crate) node: Option<PathBuf>,
 }
 
-pub(crate) async fn run(
-    context: &Context,
-    folder: &Path,
-    node: Option<&Path>,
-) -> Result<(), Failure> {
-    let at = folder.to_path_buf();
-    let disk = wmall_tasks::blocking(move || measure(&at)).await;
+pub(crate) async fn run(context: &Context, dir: &Path, node: Option<&Path>) -> Result<(), Failure> {
+    let probe_dir = dir.to_path_buf();
+    let disk = wmall_tasks::blocking(move || measure_disk(&probe_dir)).await;
     let disk = disk.map_err(|error| Failure::local("cannot measure the disk", &error))?;
-    let path = folder.display();
+    let path = dir.display();
     let disk = disk.map_err(|error| Failure::local(format!("cannot write to {path}"), &error))?;
 
     let sysctl = |name| {
@@ -60,15 +56,15 @@ pub(crate) async fn run(
             .parse()
             .ok()
     };
-    let facts = Facts {
+    let facts = MachineFacts {
         has_avx2: has_avx2(),
         open_files: getrlimit(Resource::Nofile).maximum,
         receive_buffer: sysctl("rmem_max"),
         send_buffer: sysctl("wmem_max"),
         is_clock_synchronized: is_clock_synchronized().await,
         disk,
-        ports: node.map(ports_of).transpose()?.unwrap_or_default(),
-        certificate: node.and_then(certificate_of),
+        ports: node.map(probe_ports).transpose()?.unwrap_or_default(),
+        certificate: node.and_then(node_certificate_validity),
         cluster: probe_cluster(context).await,
     };
 
@@ -82,13 +78,13 @@ pub(crate) async fn run(
     );
 
     context.format.print(&checks, |checks| describe(checks))?;
-    let wrong = checks
+    let problem_count = checks
         .iter()
         .filter(|check| check.verdict > Verdict::Fine)
         .count();
     match checks.iter().map(|check| check.verdict).max() {
         Some(worst) if worst > Verdict::Fine => {
-            Err(Failure::unhealthy(worst == Verdict::Wrong, wrong))
+            Err(Failure::unhealthy(worst == Verdict::Wrong, problem_count))
         }
         _ => Ok(()),
     }
@@ -146,13 +142,16 @@ fn has_avx2() -> bool {
 }
 
 /// Measures the disk by writing and syncing a few blocks, as a small upload does.
-fn measure(folder: &Path) -> std::io::Result<Disk> {
-    let path = folder.join(PROBE_FILE);
+fn measure_disk(dir: &Path) -> std::io::Result<DiskFacts> {
+    let path = dir.join(PROBE_FILE);
     let times = File::create(&path).and_then(|file| {
-        let mut times = Vec::with_capacity(WRITES);
-        for number in 0..WRITES {
+        let mut times = Vec::with_capacity(PROBE_WRITES);
+        for number in 0..PROBE_WRITES {
             let started = Instant::now();
-            file.write_all_at(&[number as u8; WRITE], (number * WRITE) as u64)?;
+            file.write_all_at(
+                &[number as u8; PROBE_WRITE_BYTES],
+                (number * PROBE_WRITE_BYTES) as u64,
+            )?;
             file.sync_data()?;
             times.push(started.elapsed());
         }
@@ -166,19 +165,19 @@ fn measure(folder: &Path) -> std::io::Result<Disk> {
     let times = times?;
     removed?;
 
-    let free = volume::free_bytes(folder)?;
-    let size = volume::size(folder)?;
-    let kind = rustix::fs::statfs(folder)?.f_type as u64;
-    Ok(Disk {
-        sync: times[WRITES / 2],
+    let free = volume::free_bytes(dir)?;
+    let size = volume::size(dir)?;
+    let kind = rustix::fs::statfs(dir)?.f_type as u64;
+    Ok(DiskFacts {
+        sync_latency: times[PROBE_WRITES / 2],
         free,
         size,
-        kind,
+        fs_type: kind,
     })
 }
 
 /// Returns each listen address in a node's configuration, and whether it can be bound.
-fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
+fn probe_ports(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
     let text = std::fs::read_to_string(config);
     let text =
         text.map_err(|error| Failure::local(format!("cannot read {}", config.display()), &error))?;
@@ -187,34 +186,34 @@ fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
         .map_err(|error| Failure::local("cannot parse the node's configuration", &error))?;
 
     // Top-level addresses carry QUIC (UDP). Addresses inside sections carry HTTP (TCP).
-    let own = [config.get("listen"), config.get("join_listen")]
+    let udp_addresses = [config.get("listen"), config.get("join_listen")]
         .into_iter()
         .flatten();
-    let own = own
+    let udp_ports = udp_addresses
         .filter_map(toml::Value::as_str)
         .map(|at| (at.to_string(), UdpSocket::bind(at).is_ok()));
 
     let sections = config
         .values()
         .filter_map(|section| section.get("listen")?.as_str());
-    let served = sections.map(|at| (at.to_string(), TcpListener::bind(at).is_ok()));
+    let tcp_ports = sections.map(|at| (at.to_string(), TcpListener::bind(at).is_ok()));
 
-    Ok(own.chain(served).collect())
+    Ok(udp_ports.chain(tcp_ports).collect())
 }
 
 /// Returns the remaining validity of the certificate of the node that `config` describes. Returns `None` if
 /// the node has no certificate, as is the case for a validator.
-fn certificate_of(config: &Path) -> Option<Result<Duration, String>> {
+fn node_certificate_validity(config: &Path) -> Option<Result<Duration, String>> {
     let table: toml::Table = std::fs::read_to_string(config).ok()?.parse().ok()?;
-    let is_named = table.contains_key("identity_dir");
-    let named = table
+    let is_configured = table.contains_key("identity_dir");
+    let dir_name = table
         .get("identity_dir")
         .and_then(toml::Value::as_str)
         .unwrap_or("identity");
-    let folder = config.parent()?.join(named);
+    let identity_dir = config.parent()?.join(dir_name);
 
-    let identity = Identity::load(&folder).map_err(|error| error.to_string());
-    (is_named || folder.exists())
+    let identity = Identity::load(&identity_dir).map_err(|error| error.to_string());
+    (is_configured || identity_dir.exists())
         .then(|| identity.map(|identity| identity.peer().remaining(now_ms())))
 }
 
@@ -252,7 +251,7 @@ async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>
         Err(error) => return Some(Err(error.to_string())),
     };
 
-    let looked = async {
+    let probe = async {
         let store = context.connect().await?;
         let sent_ms = now_ms();
         let status = store.status().await;
@@ -268,7 +267,7 @@ async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>
         Ok::<_, Failure>((status, off_ms))
     };
 
-    let facts = looked.await.map(|(status, off_ms)| {
+    let facts = probe.await.map(|(status, off_ms)| {
         let members = status
             .members
             .iter()
@@ -280,7 +279,7 @@ async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>
             .chain(members);
         let releases = releases.map(|release| release.version.clone()).collect();
         ClusterFacts {
-            off_ms,
+            clock_skew_ms: off_ms,
             certificate,
             releases,
         }

@@ -4,18 +4,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use wmall_transfer::TransferError;
 use wmall_transfer::tree::{
-    FileProblem, Observer, PassResult, PlannedChange, Transfer, TransferSummary,
+    FileProblem, PassResult, PlannedChange, Transfer, TransferObserver, TransferSummary,
 };
 
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::format::Format;
 use crate::output::{self, Listing, printable};
-use crate::progress::Shown;
+use crate::progress::ProgressDisplay;
 
 /// The terminal output of one pass.
 pub(super) struct PassDisplay {
-    bar: Shown,
+    bar: ProgressDisplay,
     /// The list of changes, in a dry run.
     listing: Mutex<Option<Listing>>,
 }
@@ -23,7 +23,7 @@ pub(super) struct PassDisplay {
 impl PassDisplay {
     pub(super) fn new(format: Format, dry_run: bool, quiet: bool) -> Arc<Self> {
         Arc::new(Self {
-            bar: Shown::new("", 0, true, quiet || dry_run),
+            bar: ProgressDisplay::new("", 0, true, quiet || dry_run),
             listing: Mutex::new(dry_run.then(|| Listing::new(format, &["action", "name"]))),
         })
     }
@@ -39,7 +39,7 @@ impl PassDisplay {
     }
 }
 
-impl Observer for PassDisplay {
+impl TransferObserver for PassDisplay {
     fn shows_progress(&self) -> bool {
         !self.bar.is_quiet()
     }

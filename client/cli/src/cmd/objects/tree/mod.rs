@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use wmall_client::PutOptions;
 use wmall_proto::ObjectName;
 use wmall_transfer::tree::{
-    NamedFiles, PassResult, PrefixChange, Remote, Transfer, TransferSummary, check_source,
+    NamedFiles, PassResult, PrefixChange, RemotePrefix, Transfer, TransferSummary, check_source,
 };
 
 use crate::cmd::context::Context;
@@ -19,7 +19,7 @@ use crate::exit::Failure;
 use display::{print_summary, run_pass};
 
 /// Parses `BUCKET/PREFIX/` or `BUCKET/`. Adds a missing final slash, so that `a/1` does not include `a/10`.
-pub(crate) fn parse_remote(text: &str) -> Result<Remote, Failure> {
+pub(crate) fn parse_remote(text: &str) -> Result<RemotePrefix, Failure> {
     let invalid = |why: &dyn std::fmt::Display| {
         Failure::usage(format!("{text:?} is not BUCKET/PREFIX/: {why}"))
             .hint("write BUCKET/ for a whole bucket")
@@ -38,7 +38,7 @@ pub(crate) fn parse_remote(text: &str) -> Result<Remote, Failure> {
     } else {
         "/"
     };
-    Ok(Remote {
+    Ok(RemotePrefix {
         bucket,
         prefix: format!("{prefix}{slash}"),
     })
@@ -48,7 +48,7 @@ pub(crate) fn parse_remote(text: &str) -> Result<Remote, Failure> {
 pub(crate) async fn put(
     context: &Context,
     directory: PathBuf,
-    remote: Remote,
+    remote: RemotePrefix,
     options: PutOptions,
 ) -> Result<(), Failure> {
     check_source(&directory)?;
@@ -62,7 +62,7 @@ pub(crate) async fn put(
 pub(crate) async fn put_files(
     context: &Context,
     paths: Vec<PathBuf>,
-    remote: Remote,
+    remote: RemotePrefix,
     options: PutOptions,
 ) -> Result<(), Failure> {
     remote.check_for_upload()?;
@@ -75,7 +75,7 @@ pub(crate) async fn put_files(
 /// `wmall get -r`: downloads the new and changed objects under a prefix.
 pub(crate) async fn get(
     context: &Context,
-    remote: Remote,
+    remote: RemotePrefix,
     directory: PathBuf,
 ) -> Result<(), Failure> {
     let transfer = Transfer::download(context.connect().await?, directory, remote).await?;
@@ -85,7 +85,7 @@ pub(crate) async fn get(
 /// `wmall rm -r` and `wmall undelete -r`.
 pub(crate) async fn change(
     context: &Context,
-    remote: Remote,
+    remote: RemotePrefix,
     change: PrefixChange,
     dry_run: bool,
 ) -> Result<(), Failure> {
@@ -101,5 +101,5 @@ async fn run_once(context: &Context, transfer: &Transfer) -> Result<(), Failure>
     if ended.is_ok() || summary != TransferSummary::default() {
         print_summary(&summary, context, transfer.is_dry_run())?;
     }
-    Ok(ended.and(summary.verdict())?)
+    Ok(ended.and(summary.check_no_failures())?)
 }

@@ -33,7 +33,7 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
     };
 
     let display = PassDisplay::new(context.format, false, context.quiet);
-    let shown = tree::reencrypt(
+    let report = tree::reencrypt(
         client.clone(),
         args.bucket.clone(),
         options,
@@ -42,9 +42,9 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
     .await?;
     display.finish()?;
 
-    context.format.print(&shown, |shown| {
+    context.format.print(&report, |report| {
         let row = |(id, key): (&String, &KeyUse)| {
-            let state = if *id == shown.current_key {
+            let state = if *id == report.current_key {
                 "current"
             } else {
                 "earlier"
@@ -60,17 +60,17 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
             "{}\n\n{}",
             table(
                 &["key", "", "objects", "removed versions"],
-                shown.keys.iter().map(row)
+                report.keys.iter().map(row)
             ),
-            summary_text(&shown.summary)
+            summary_text(&report.summary)
         )
     })?;
-    shown.summary.verdict()?;
+    report.summary.check_no_failures()?;
 
-    let kept = shown.kept_versions;
+    let kept = report.kept_versions;
     if kept > 0 {
         let what = format!("{kept} noncurrent versions keep an earlier key until they are deleted");
-        if args.strict && !shown.was_strict {
+        if args.strict && !report.was_strict {
             return Err(Failure::check(
                 "unsafe",
                 format!("{what}, and --strict could make them unreadable"),
@@ -78,17 +78,17 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
             .hint("delete them first, with a lifecycle rule or `wmall rm -r --removed`"));
         }
         eprintln!("warning: {what}");
-    } else if !args.dry_run && shown.keys.keys().any(|id| *id != shown.current_key) {
+    } else if !args.dry_run && report.keys.keys().any(|id| *id != report.current_key) {
         eprintln!(
             "warning: removed versions keep an earlier key until they expire, or until --purge-removed"
         );
     }
 
-    if shown.summary.has_changes() {
+    if report.summary.has_changes() {
         context.confirm("take a new metadata backup, because earlier ones list only the old files");
     }
 
-    if args.strict && !shown.was_strict {
+    if args.strict && !report.was_strict {
         client
             .change_keyring(&args.bucket, KeyringChange::RequireBinding)
             .await?;

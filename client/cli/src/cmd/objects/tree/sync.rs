@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use wmall_client::PutOptions;
 use wmall_transfer::tree::{
-    Direction, Filter, Limit, PassResult, Pattern, Remote, SyncOptions, Transfer, check_source,
+    DeleteLimit, Direction, PassResult, PathFilter, PathPattern, RemotePrefix, SyncOptions,
+    Transfer, check_source,
 };
 
 use super::display::{print_summary, run_pass};
@@ -29,8 +30,8 @@ pub(crate) struct SyncArgs {
     #[arg(long)]
     delete: bool,
     /// Remove nothing if --delete would remove more than N files, or N% of them. [default: half, or 10 files]
-    #[arg(long, value_parser = Limit::parse, value_name = "N|N%", requires = "delete")]
-    max_delete: Option<Limit>,
+    #[arg(long, value_parser = DeleteLimit::parse, value_name = "N|N%", requires = "delete")]
+    max_delete: Option<DeleteLimit>,
     /// Change nothing unless this file, relative to SOURCE, exists and so shows that its disk is mounted. Repeatable.
     #[arg(long = "require", value_name = "FILE")]
     markers: Vec<String>,
@@ -67,10 +68,10 @@ struct FilterArgs {
     /// A pattern without a slash matches a file or directory name at any depth. A pattern with a slash matches a
     /// path from the top directory. `*` does not match a slash, and `**` matches any number of directories.
     #[arg(long, value_name = "PATTERN")]
-    include: Vec<Pattern>,
+    include: Vec<PathPattern>,
     /// Ignore files that match this pattern, on both sides. Can be repeated, and overrides --include.
     #[arg(long, value_name = "PATTERN")]
-    exclude: Vec<Pattern>,
+    exclude: Vec<PathPattern>,
 }
 
 pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failure> {
@@ -78,7 +79,7 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
     // for example after a failed mount, could reverse the direction and delete files on the wrong
     // side.
     let is_directory = |path: &OsStr| Path::new(path).is_dir();
-    let (direction, directory, remote) = sides(
+    let (direction, directory, remote) = resolve_direction(
         &args.source,
         &args.dest,
         (!args.delete).then_some(is_directory),
@@ -98,7 +99,7 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
         .map(|n| u32::try_from(n).unwrap_or(u32::MAX));
     let options = SyncOptions {
         direction,
-        filter: Filter {
+        filter: PathFilter {
             include: args.filter.include,
             exclude: args.filter.exclude,
         },
@@ -109,7 +110,7 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
         },
         delete: args
             .delete
-            .then(|| args.max_delete.unwrap_or(Limit::Default)),
+            .then(|| args.max_delete.unwrap_or(DeleteLimit::Default)),
         markers: args.markers,
         min_age: args.min_age,
         purges_grown: args.purge_grown,
@@ -129,11 +130,11 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
 ///
 /// The directory is the argument that does not parse as `BUCKET/PREFIX/`. If both parse and
 /// `is_directory` is given, it is the argument that exists as a directory.
-fn sides(
+fn resolve_direction(
     source: &OsStr,
     dest: &OsStr,
     is_directory: Option<impl Fn(&OsStr) -> bool>,
-) -> Result<(Direction, PathBuf, Remote), Failure> {
+) -> Result<(Direction, PathBuf, RemotePrefix), Failure> {
     // Reject an `s3://` URL here, or it would be taken for a local directory.
     if let Some(url) = [source, dest]
         .iter()
@@ -171,15 +172,15 @@ fn sides(
 /// Repeats the pass until the process is stopped. Prints a summary when something was copied or removed, or the
 /// failures differ from those of the previous pass.
 async fn watch(context: &Context, transfer: &Transfer, interval: Duration) -> Result<(), Failure> {
-    let mut failures = None;
-    let mut error = None;
+    let mut previous_failures = None;
+    let mut previous_error = None;
     loop {
-        let begun = Instant::now();
-        let quiet = context.quiet || failures.is_some();
+        let started = Instant::now();
+        let quiet = context.quiet || previous_failures.is_some();
         let PassResult { summary, ended } = run_pass(transfer, context.format, quiet).await?;
         let ended = ended.map_err(Failure::from);
 
-        if summary.has_changes() || failures.as_ref() != Some(&summary.problems()) {
+        if summary.has_changes() || previous_failures.as_ref() != Some(&summary.problems()) {
             print_summary(&summary, context, false)?;
         }
 
@@ -188,8 +189,8 @@ async fn watch(context: &Context, transfer: &Transfer, interval: Duration) -> Re
             .err()
             .map(|failure| failure.reason().to_string());
         match ended {
-            Err(failure) if error != reason => drop(failure.report(context.format)),
-            Ok(()) if error.is_some() => context.confirm("synchronising works again"),
+            Err(failure) if previous_error != reason => drop(failure.report(context.format)),
+            Ok(()) if previous_error.is_some() => context.confirm("synchronising works again"),
             _ => {}
         }
 
@@ -198,11 +199,11 @@ async fn watch(context: &Context, transfer: &Transfer, interval: Duration) -> Re
         let idle_pass = if summary.has_changes() || reason.is_some() {
             Duration::ZERO
         } else {
-            begun.elapsed()
+            started.elapsed()
         };
 
-        failures = Some(summary.problems());
-        error = reason;
+        previous_failures = Some(summary.problems());
+        previous_error = reason;
         tokio::time::sleep(interval.max(idle_pass)).await;
     }
 }
@@ -212,10 +213,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ambiguous_direction_is_rejected() {
+    fn ambiguous_direction_is_rejected() {
         let direction = |source: &str, dest: &str| {
             let exists = |path: &OsStr| path.to_str().unwrap().starts_with("here");
-            sides(source.as_ref(), dest.as_ref(), Some(exists))
+            resolve_direction(source.as_ref(), dest.as_ref(), Some(exists))
                 .map(|(direction, ..)| direction)
                 .ok()
         };

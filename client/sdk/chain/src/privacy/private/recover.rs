@@ -50,8 +50,14 @@ impl PrivateRecords<'_> {
                 } else if let Some(opened) = if_readable(self.read_file(&record.id).await)? {
                     let condition = Condition::Match(opened.id);
                     outcome = outcome.and(
-                        self.pass_on(&record.id, opened, &audience, Regrant::Added, condition)
-                            .await,
+                        self.regrant_record(
+                            &record.id,
+                            opened,
+                            &audience,
+                            Regrant::Added,
+                            condition,
+                        )
+                        .await,
                     );
                 } else {
                     missing.insert(record.id);
@@ -88,7 +94,7 @@ impl PrivateRecords<'_> {
                 .find(|id| missing.remove(id));
             if let Some(id) = found {
                 outcome = outcome.and(
-                    self.pass_on(&id, opened, &audience, Regrant::Removed, Condition::None)
+                    self.regrant_record(&id, opened, &audience, Regrant::Removed, Condition::None)
                         .await,
                 );
             }

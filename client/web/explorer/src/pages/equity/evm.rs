@@ -4,7 +4,7 @@ use wmall_chain_runtime::evm::Overview;
 use wmall_chain_runtime::queries;
 use wmall_pages::{Block, Cell, Document};
 
-use super::shares::start;
+use super::shares::equity_page;
 use crate::cells::{self, badge};
 use crate::error::Result;
 use crate::names::grouped;
@@ -76,7 +76,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         "",
     );
 
-    Ok(start("ERC-20")
+    Ok(equity_page("ERC-20")
         .section("", blocks)
         .section("Stablecoins", [table, form]))
 }

@@ -11,7 +11,7 @@ use wmall_ledger::show_key;
 use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
 
-use super::shares::start;
+use super::shares::equity_page;
 use crate::cells::{self, badge, count, name_of};
 use crate::error::{Result, not_found};
 use crate::http::Params;
@@ -21,7 +21,7 @@ use crate::site::Visit;
 use crate::words;
 
 /// Returns the links to a wallet's forms, if its account is a member.
-fn forms(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Block {
+fn member_forms(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Block {
     let is_member = visit
         .viewer
         .accounts
@@ -30,7 +30,7 @@ fn forms(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Block {
     visit.forms(if is_member { all } else { &[] }, query)
 }
 
-fn contender(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
+fn contender_row(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
     let state = match (one.is_offender, one.is_running) {
         (true, _) => badge("equivocated", "danger"),
         _ if one
@@ -59,7 +59,7 @@ fn contender(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
     ]
 }
 
-async fn power(visit: &Visit<'_>) -> Result<Vec<Block>> {
+async fn voting_power(visit: &Visit<'_>) -> Result<Vec<Block>> {
     let member = visit
         .viewer
         .accounts
@@ -101,7 +101,7 @@ pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
                 ("next_election", cells::time(election.next_ms)),
                 ("total_weight", count(all.total_weight)),
             ]),
-            forms(
+            member_forms(
                 visit,
                 if election.until_ms > now_ms() {
                     &["elect"]
@@ -114,13 +114,13 @@ pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
         ],
     };
 
-    let rows = all.contenders.iter().map(|one| contender(visit, one));
+    let rows = all.contenders.iter().map(|one| contender_row(visit, one));
     let table = Block::table(
         ("contenders", ""),
         ["member", "node", "seat", "state", "votes", "rank"],
         rows,
     );
-    let candidacy = forms(
+    let candidacy = member_forms(
         visit,
         if all.since_ms.is_some() {
             &["stand_for_election", "retire"]
@@ -130,13 +130,13 @@ pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
         "",
     );
 
-    Ok(start("Association")
+    Ok(equity_page("Association")
         .half("Election", election)
-        .half("Your vote", power(visit).await?)
+        .half("Your vote", voting_power(visit).await?)
         .section("Validators and candidates", [table, candidacy]))
 }
 
-fn stage(proposal: &Proposal) -> Cell {
+fn stage_badge(proposal: &Proposal) -> Cell {
     let grade = match proposal.stage {
         Stage::Executed => "stable",
         Stage::Voting | Stage::Passed => "warning",
@@ -159,7 +159,7 @@ pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Docum
         [
             Cell::new(one.id, one.id),
             title,
-            stage(one),
+            stage_badge(one),
             cells::time(one.until_ms),
             count(one.yes),
             count(one.no),
@@ -177,18 +177,18 @@ pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Docum
             .collect(),
     );
 
-    let own = [
+    let form_names = [
         "propose",
         "admit_member",
         "set_status",
         "list_in_basket",
         "set_parameter",
     ];
-    let own = all.since_ms.map(|_| forms(visit, &own, ""));
-    Ok(start("Proposals").section("", own.into_iter().chain([table, older])))
+    let form_links = all.since_ms.map(|_| member_forms(visit, &form_names, ""));
+    Ok(equity_page("Proposals").section("", form_links.into_iter().chain([table, older])))
 }
 
-fn options(poll: &Poll) -> [Block; 2] {
+fn poll_options(poll: &Poll) -> [Block; 2] {
     let rows = (1..).zip(&poll.options).map(|(number, text)| {
         [
             count(number.into()),
@@ -269,12 +269,12 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
         ),
         Block::text(format!("{}{}", word(rule), failure.unwrap_or_default())),
         Block::Facts(vec![
-            ("stage", stage(&one)),
+            ("stage", stage_badge(&one)),
             ("proposer", visit.account(&one.proposer)),
             ("voting_ends", cells::time(one.until_ms)),
             ("due", cells::time(one.due_ms)),
         ]),
-        forms(
+        member_forms(
             visit,
             if one.stage == Stage::Voting {
                 &form
@@ -302,9 +302,10 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
         measures,
     );
 
-    let page = start(tr!("Proposal {}: {}", id, one.motion.title)).section(
+    let page = equity_page(tr!("Proposal {}: {}", id, one.motion.title)).section(
         "",
-        head.into_iter().chain(poll.into_iter().flat_map(options)),
+        head.into_iter()
+            .chain(poll.into_iter().flat_map(poll_options)),
     );
     let page = if one.motion.text.is_empty() {
         page

@@ -7,7 +7,7 @@ use wmall_chain_runtime::queries;
 use wmall_pages::{Block, Cell, Document, Plot, Shape};
 use wmall_runtime::clock::now_ms;
 
-use super::shares::start;
+use super::shares::equity_page;
 use crate::cells::{self, name_of};
 use crate::error::{Result, not_found};
 use crate::language::{tr, word};
@@ -82,7 +82,7 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
 }
 
 /// Shows the treasury's prices for WMALL, for each side that still has capacity today.
-async fn treasury(visit: &Visit<'_>) -> Result<Vec<Block>> {
+async fn treasury_quotes(visit: &Visit<'_>) -> Result<Vec<Block>> {
     let mut facts = Vec::new();
     for (key, side) in [
         ("treasury_sells_at", Side::Buy),
@@ -125,7 +125,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
         .ok_or_else(|| not_found("there is no market for this asset"))?;
 
     let book: Book = visit.query(queries::OrderBook { asset }).await?;
-    let key = names.key(asset);
+    let key = names.symbol_or_id(asset);
     let price = |price: Option<u64>| price.map_or(Cell::new("–", json!(null)), price_cell);
     let figures = vec![
         (
@@ -135,21 +135,21 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
         ("best_bid", price(book.bids.first().map(|best| best.price))),
         ("best_ask", price(book.asks.first().map(|best| best.price))),
     ];
-    let levels = |names_of, all: &[Level]| {
+    let levels = |labels, all: &[Level]| {
         let rows = all.iter().take(ROWS).map(|level| {
             [
                 price_cell(level.price),
                 names.amount_cell(asset, level.units),
             ]
         });
-        Block::table(names_of, ["price", "amount"], rows)
+        Block::table(labels, ["price", "amount"], rows)
     };
 
     let about = Block::text(
         "Orders trade in periodic auctions, all at one price. The order of arrival does not matter.",
     );
     let offer = if names.wmall() == Some(asset) {
-        treasury(visit).await?
+        treasury_quotes(visit).await?
     } else {
         Vec::new()
     };
@@ -161,7 +161,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
 
     let title = tr!("Market of {}", key);
     Ok(if names.wmall().is_some() {
-        start(title)
+        equity_page(title)
     } else {
         Document::new(title)
     }

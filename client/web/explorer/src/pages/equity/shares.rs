@@ -14,10 +14,10 @@ use crate::language::word;
 use crate::site::Visit;
 
 /// The number of months in the vesting chart.
-const MONTHS: u32 = 120;
+const VESTING_CHART_MONTHS: u32 = 120;
 
 /// Starts one of the pages about WMALL.
-pub(crate) fn start(title: impl Into<String>) -> Document {
+pub(crate) fn equity_page(title: impl Into<String>) -> Document {
     let tabs = [
         ("Overview", "/equity"),
         ("Market", "/market"),
@@ -42,8 +42,11 @@ fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
                 / ONE_WMALL) as f64,
         )
     };
-    let span_ms = (listed_ms, months_after(listed_ms, MONTHS));
-    let series = vec![(word("released"), (0..=MONTHS).map(released).collect())];
+    let span_ms = (listed_ms, months_after(listed_ms, VESTING_CHART_MONTHS));
+    let series = vec![(
+        word("released"),
+        (0..=VESTING_CHART_MONTHS).map(released).collect(),
+    )];
 
     let rows = equity.grants.iter().map(|grant| {
         [
@@ -148,7 +151,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         periods,
     );
 
-    Ok(start("WMALL")
+    Ok(equity_page("WMALL")
         .section(
             "",
             [

@@ -22,21 +22,21 @@ const MAX_CLAIM_BYTES: usize = 8 << 20;
 /// The totals of one UTC day. `redeemed` counts all burnt units: redemptions, sales for POINT, and
 /// refunds.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Day {
+struct DayTotals {
     issued: u64,
     redeemed: u64,
     /// The number of till entries of each customer.
     customers: BTreeMap<Vec<u8>, u32>,
 }
 
-impl Day {
-    fn add(&mut self, of: AssetId, receipt: &Receipt) {
+impl DayTotals {
+    fn add(&mut self, points_asset: AssetId, receipt: &Receipt) {
         for event in receipt.ledger_events() {
             match event {
-                LedgerEvent::Issue { asset, units, .. } if asset == of => {
+                LedgerEvent::Issue { asset, units, .. } if asset == points_asset => {
                     self.issued = self.issued.saturating_add(units)
                 }
-                LedgerEvent::Burn { asset, units, .. } if asset == of => {
+                LedgerEvent::Burn { asset, units, .. } if asset == points_asset => {
                     self.redeemed = self.redeemed.saturating_add(units)
                 }
                 _ => {}
@@ -53,9 +53,9 @@ impl Day {
 
 /// Returns each day's start, its number of active members, and its number of returning members. A
 /// returning member has an earlier entry, on the same day or before.
-fn members(days: &BTreeMap<u64, Day>) -> Vec<(u64, usize, usize)> {
+fn member_counts(days: &BTreeMap<u64, DayTotals>) -> Vec<(u64, usize, usize)> {
     let mut seen = BTreeSet::new();
-    let count = |(start, day): (&u64, &Day)| {
+    let count = |(start, day): (&u64, &DayTotals)| {
         let returning = day
             .customers
             .iter()
@@ -71,7 +71,7 @@ async fn merge_vouchers(
     visit: &Visit<'_>,
     program: &Program,
     start: u64,
-    days: &mut BTreeMap<u64, Day>,
+    days: &mut BTreeMap<u64, DayTotals>,
 ) -> Result<()> {
     let mut filter = ActivityFilter::default();
     let is_wallet = |customer: &Vec<u8>| matches!(decode(customer), Ok(Customer::Account(_)));
@@ -122,7 +122,7 @@ async fn merge_vouchers(
 pub(crate) async fn charts(
     visit: &Visit<'_>,
     program: &Program,
-    count: u64,
+    day_count: u64,
 ) -> Result<[Vec<Block>; 3]> {
     if visit.status.first_indexed.is_none() {
         return Ok([(); 3].map(|()| {
@@ -133,17 +133,17 @@ pub(crate) async fn charts(
     }
 
     let end = (now_ms().max(visit.status.block_time_ms) / DAY_MS + 1) * DAY_MS;
-    let start = end - count * DAY_MS;
+    let start = end - day_count * DAY_MS;
     let asset = program.asset;
     let scale = 10f64.powi(program.decimals.into());
 
-    let mut days = BTreeMap::<u64, Day>::new();
+    let mut days = BTreeMap::<u64, DayTotals>::new();
     let mut supply = Vec::new();
     let mut filter = ActivityFilter::default();
     let mut read = 0;
     let mut events = 0;
-    let mut oldest = None;
-    let mut cut = None;
+    let mut opening_supply = None;
+    let mut truncated_at_ms = None;
 
     loop {
         let page = visit
@@ -166,7 +166,7 @@ pub(crate) async fn charts(
                         .is_none_or(|(last, _)| *last != day)
                         .then_some((day, after as f64 / scale)),
                 );
-                oldest = Some(if change.direction == Direction::In {
+                opening_supply = Some(if change.direction == Direction::In {
                     after.saturating_sub(change.units)
                 } else {
                     after.saturating_add(change.units)
@@ -181,19 +181,19 @@ pub(crate) async fn charts(
         let last_ms = page.entries.last().map_or(0, |last| last.time_ms);
         filter.before = page.next.filter(|_| last_ms >= start);
         if filter.before.is_some() && (read >= MAX_TRANSACTIONS || events >= MAX_EVENTS) {
-            cut = Some(last_ms);
+            truncated_at_ms = Some(last_ms);
         }
-        if filter.before.is_none() || cut.is_some() {
+        if filter.before.is_none() || truncated_at_ms.is_some() {
             break;
         }
     }
 
     merge_vouchers(visit, program, start, &mut days).await?;
-    let opening = oldest
+    let opening = opening_supply
         .or(visit.names.assets.get(&asset).map(|asset| asset.supply))
         .unwrap_or(0);
     supply.push((
-        cut.map_or(start, |ms| ms - ms % DAY_MS),
+        truncated_at_ms.map_or(start, |ms| ms - ms % DAY_MS),
         opening as f64 / scale,
     ));
     supply.reverse();
@@ -211,17 +211,17 @@ pub(crate) async fn charts(
             series,
         })
     };
-    let of = |figure: fn(&Day) -> u64| {
+    let daily_series = |figure: fn(&DayTotals) -> u64| {
         days.iter()
             .map(|(start, day)| (*start, figure(day) as f64 / scale))
             .collect()
     };
-    let (active, returning) = members(&days)
+    let (active, returning) = member_counts(&days)
         .into_iter()
         .map(|(day, active, back)| ((day, active as f64), (day, back as f64)))
         .unzip();
 
-    let cut = cut.map(|ms| {
+    let truncation_notice = truncated_at_ms.map(|ms| {
         Block::Notice(tr!(
             "The charts cover only the latest {} transactions, since {}.",
             read,
@@ -233,8 +233,8 @@ pub(crate) async fn charts(
         &symbol,
         Shape::Days,
         vec![
-            ("issued", of(|day| day.issued)),
-            ("redeemed", of(|day| day.redeemed)),
+            ("issued", daily_series(|day| day.issued)),
+            ("redeemed", daily_series(|day| day.redeemed)),
         ],
     );
     Ok([
@@ -243,7 +243,7 @@ pub(crate) async fn charts(
             Block::text("Redeemed points include those sold for POINT or taken back by a refund."),
         ]
         .into_iter()
-        .chain(cut)
+        .chain(truncation_notice)
         .collect(),
         vec![chart(
             "supply_by_day",
@@ -280,18 +280,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_returns_with_a_second_entry() {
-        let day = |entries: &[(u8, u32)]| Day {
+    fn second_entry_makes_member_returning() {
+        let day = |entries: &[(u8, u32)]| DayTotals {
             customers: entries
                 .iter()
                 .map(|(id, count)| (vec![*id], *count))
                 .collect(),
-            ..Day::default()
+            ..DayTotals::default()
         };
         let days = BTreeMap::from([
             (1, day(&[(1, 1), (2, 2)])),
             (2, day(&[(1, 1), (2, 1), (3, 1)])),
         ]);
-        assert_eq!(members(&days), [(1, 2, 1), (2, 3, 2)]);
+        assert_eq!(member_counts(&days), [(1, 2, 1), (2, 3, 2)]);
     }
 }

@@ -15,7 +15,7 @@ use crate::error::{Result, invalid, not_found, sentence};
 use crate::http::Params;
 use crate::language::{tr, verbatim, word};
 use crate::pages::account::tabs;
-use crate::pages::asset::Market;
+use crate::pages::asset::MerchantPosition;
 use crate::pages::history::DAY_MS;
 use crate::pages::path::ROWS;
 use crate::site::Visit;
@@ -32,8 +32,8 @@ fn program(visit: &Visit<'_>, merchant: &AccountId) -> Result<Program> {
         .ok_or_else(|| not_found("this account is not a merchant with points"))
 }
 
-fn start(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> Document {
-    let name = visit.names.who(merchant);
+fn merchant_page(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> Document {
+    let name = visit.names.name_or_address(merchant);
     Document::new(if title.is_empty() {
         verbatim(&name)
     } else {
@@ -58,7 +58,7 @@ pub(crate) async fn overview(
         return Err(invalid("the charts cover 1 to 366 days"));
     }
 
-    let market = Market::of(visit, &program).await?;
+    let market = MerchantPosition::of(visit, &program).await?;
     let names = &visit.names;
     let supply = names.amount_cell(
         program.asset,
@@ -104,7 +104,7 @@ pub(crate) async fn overview(
     let spans = [("7_days", 7), ("30_days", 30), ("90_days", 90)]
         .map(|(key, days)| (key, format!("{path}?days={days}")));
     let proof = ("proof_file", format!("/assets/{}/proof", program.asset));
-    Ok(start(visit, &merchant, "")
+    Ok(merchant_page(visit, &merchant, "")
         .section(
             "",
             market
@@ -167,10 +167,10 @@ pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Docu
             &[]
         },
     );
-    Ok(start(visit, &merchant, word("Staff")).section("", [table, actions]))
+    Ok(merchant_page(visit, &merchant, word("Staff")).section("", [table, actions]))
 }
 
-fn state(statement: &Statement) -> Cell {
+fn state_badge(statement: &Statement) -> Cell {
     match (statement.paid, &statement.dispute) {
         (Some(_), _) => badge("paid", "stable"),
         (None, Some(_)) => badge("disputed", "danger"),
@@ -179,7 +179,7 @@ fn state(statement: &Statement) -> Cell {
 }
 
 /// Returns the table of a period's movements, between its opening and closing balance.
-fn lines(period: &Period) -> Block {
+fn period_table(period: &Period) -> Block {
     let total =
         |item: &str, units: i128| [Cell::text(word(item)), cells::none(), cells::point(units)];
     let lines = period.lines.iter().map(|line| {
@@ -209,7 +209,7 @@ pub(crate) async fn statements(
     query: &Params,
 ) -> Result<Document> {
     let program = program(visit, &merchant)?;
-    let page = start(visit, &merchant, word("Statements"));
+    let page = merchant_page(visit, &merchant, word("Statements"));
     let deposit: Option<Deposit> = visit.query(queries::Deposit { merchant }).await?;
     let Some(Deposit { mut open, .. }) = deposit else {
         return Ok(page.section(
@@ -251,7 +251,7 @@ pub(crate) async fn statements(
                 link,
                 cells::time(from_ms),
                 cells::time(until_ms),
-                state(statement),
+                state_badge(statement),
                 cells::point(statement.period.net()),
             ]
         });
@@ -267,7 +267,7 @@ pub(crate) async fn statements(
             .collect(),
     );
 
-    let points = movements(
+    let points = points_movements(
         visit,
         &merchant,
         queries::Liability {
@@ -287,13 +287,13 @@ pub(crate) async fn statements(
     Ok(page
         .section(
             &tr!("Open statement {}", open.number),
-            [facts, lines(&open), points, proof],
+            [facts, period_table(&open), points, proof],
         )
         .section("Closed statements", [table, older]))
 }
 
 /// Returns a closed statement. The council and arbiters see it while it waits for a ruling.
-pub(crate) async fn closed(
+pub(crate) async fn closed_statement(
     visit: &Visit<'_>,
     merchant: AccountId,
     period: u32,
@@ -324,8 +324,8 @@ pub(crate) async fn statement(
     merchant: AccountId,
     period: u32,
 ) -> Result<Document> {
-    let statement = closed(visit, merchant, period).await?;
-    let points = movements(
+    let statement = closed_statement(visit, merchant, period).await?;
+    let points = points_movements(
         visit,
         &merchant,
         queries::ClosedLiability { merchant, period },
@@ -335,7 +335,7 @@ pub(crate) async fn statement(
     let address = merchant.address();
     let is_own = visit.viewer.may_see(Audience::Account(merchant));
     let mut facts = vec![
-        ("state", state(&statement)),
+        ("state", state_badge(&statement)),
         ("from", cells::time(statement.period.from_ms)),
         ("until", cells::time(statement.period.until_ms)),
         statement
@@ -378,7 +378,7 @@ pub(crate) async fn statement(
     Ok(Document::new(tr!(
         "Statement {} of {}",
         period,
-        visit.names.who(&merchant)
+        visit.names.name_or_address(&merchant)
     ))
     .tabs(if is_own {
         tabs(visit, &merchant)
@@ -386,12 +386,15 @@ pub(crate) async fn statement(
         Vec::new()
     })
     .section("", [Block::Facts(facts), Block::Links(links)])
-    .section("Movements of the deposit", [lines(&statement.period)])
+    .section(
+        "Movements of the deposit",
+        [period_table(&statement.period)],
+    )
     .section("Movements of the points", [points]))
 }
 
 /// Returns a statement's movements of points. Arbiters, and chains before protocol 4, get an empty table.
-async fn movements(
+async fn points_movements(
     visit: &Visit<'_>,
     merchant: &AccountId,
     query: impl queries::TypedQuery<Response = Option<Liability>>,

@@ -5,7 +5,7 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document, Field};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::{self, console, forms, rating, shop_path};
+use super::frame::{self, console_page, forms, rating, shop_path};
 use super::orders::list;
 use crate::cells::{self, badge, count, point, words};
 use crate::error::{Result, sentence};
@@ -19,9 +19,9 @@ pub(super) async fn overview(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Shop")?;
+    let page = console_page(visit, &merchant, "Shop")?;
     // These actions are for the sender's own shop, so staff must not get them.
-    let own = |all: &[&'static str]| {
+    let owner_forms = |all: &[&'static str]| {
         forms(
             visit,
             &merchant,
@@ -45,7 +45,7 @@ pub(super) async fn overview(
             "",
             [
                 Block::text("The merchant has not opened a shop."),
-                own(&["open_shop"]),
+                owner_forms(&["open_shop"]),
             ],
         ));
     };
@@ -70,7 +70,7 @@ pub(super) async fn overview(
         ("address_bucket", words(&terms.address_bucket)),
     ];
     if visit.has_protocol_4() {
-        facts.push(frame::credit(
+        facts.push(frame::credit_fact(
             visit.mall(Query::ShopRating(merchant)).await?,
         ));
         facts.push((
@@ -89,7 +89,7 @@ pub(super) async fn overview(
             ("rating", rating(ratings)),
         ]),
         Block::Facts(facts),
-        own(if is_open {
+        owner_forms(if is_open {
             &["change_terms", "close_shop"]
         } else {
             &["open_shop", "withdraw_stake"]
@@ -115,7 +115,7 @@ pub(super) async fn orders(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Orders")?;
+    let page = console_page(visit, &merchant, "Orders")?;
     let path = format!("{}/orders", shop_path(&merchant));
     Ok(page.live().section(
         "",
@@ -138,7 +138,7 @@ pub(super) async fn catalogue(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Catalogue")?;
+    let page = console_page(visit, &merchant, "Catalogue")?;
     let from = query.optional("from")?.unwrap_or(0);
     let all: Vec<Offer> = visit
         .mall(Query::Catalogue {
@@ -204,9 +204,9 @@ pub(super) async fn catalogue(
     Ok(page.section("", blocks))
 }
 
-fn bids(
+fn bids_table(
     visit: &Visit<'_>,
-    names: (&'static str, &'static str),
+    labels: (&'static str, &'static str),
     all: &[Auction],
     only: Option<AccountId>,
 ) -> Block {
@@ -237,7 +237,7 @@ fn bids(
                     .trim_end_matches(['.', '。'])
                     .into(),
             });
-            let bidder = visit.names.who(&bid.merchant);
+            let bidder = visit.names.name_or_address(&bid.merchant);
             [
                 target,
                 cells::time(auction.from_ms),
@@ -250,7 +250,7 @@ fn bids(
     });
 
     Block::table(
-        names,
+        labels,
         ["target", "starts", "bidder", "bid", "price", "state"],
         rows,
     )
@@ -261,7 +261,7 @@ pub(super) async fn ads(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Advertising")?;
+    let page = console_page(visit, &merchant, "Advertising")?;
     let target = query
         .optional("keyword")?
         .map_or(Target::Banner, Target::Keyword);
@@ -272,7 +272,7 @@ pub(super) async fn ads(
         "Banners and keywords are auctioned one period ahead. Each winner pays the next-highest bid.",
     );
     let keyword = Field::new("text", "keyword", "Keyword, or none for the banners").optional();
-    let filter = query.filter(
+    let filter = query.filter_form(
         format!("{}/ads", shop_path(&merchant)),
         [keyword],
         "Show bids",
@@ -283,14 +283,14 @@ pub(super) async fn ads(
             [
                 about,
                 forms(visit, &merchant, &["bid"]),
-                bids(visit, ("bids", "You have no bids."), &own, Some(merchant)),
+                bids_table(visit, ("bids", "You have no bids."), &own, Some(merchant)),
             ],
         )
         .section(
             "All bids",
             [
                 filter,
-                bids(visit, ("all_bids", "There are no bids."), &all, None),
+                bids_table(visit, ("all_bids", "There are no bids."), &all, None),
             ],
         ))
 }

@@ -12,7 +12,7 @@ use crate::language::tr;
 use crate::site::Visit;
 
 /// Starts a page for buyers.
-pub(crate) fn start(visit: &Visit<'_>, title: impl Into<String>) -> Document {
+pub(crate) fn buyer_page(visit: &Visit<'_>, title: impl Into<String>) -> Document {
     let is_merchant = |account: &&AccountId| {
         visit
             .names
@@ -40,7 +40,7 @@ pub(crate) fn start(visit: &Visit<'_>, title: impl Into<String>) -> Document {
         visit
             .has_protocol_4()
             .then(|| ("Invitations and rewards", "/rewards".into())),
-        (visit.has_protocol_4() && member(visit).is_some())
+        (visit.has_protocol_4() && viewer_member(visit).is_some())
             .then(|| ("Data providers", "/providers".into())),
         visit
             .viewer
@@ -55,7 +55,11 @@ pub(super) fn shop_path(merchant: &AccountId) -> String {
 }
 
 /// Starts a page of a shop's console, if the caller may see it.
-pub(super) fn console(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> Result<Document> {
+pub(super) fn console_page(
+    visit: &Visit<'_>,
+    merchant: &AccountId,
+    title: &str,
+) -> Result<Document> {
     visit.require(Audience::Account(*merchant))?;
 
     let tabs = [
@@ -66,7 +70,7 @@ pub(super) fn console(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> R
         ("Sales", "/sales"),
         ("Market reports", "/reports"),
     ];
-    let newer = [
+    let protocol_4_tabs = [
         ("Delivery and promotions", "/selling"),
         ("Inventory", "/inventory"),
         ("Customers", "/customers"),
@@ -74,13 +78,17 @@ pub(super) fn console(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> R
     ];
     let tabs = tabs
         .into_iter()
-        .chain(newer.into_iter().filter(|_| visit.has_protocol_4()))
+        .chain(
+            protocol_4_tabs
+                .into_iter()
+                .filter(|_| visit.has_protocol_4()),
+        )
         .map(|(label, path)| (label, format!("{}{path}", shop_path(merchant))));
 
     Ok(Document::new(tr!(
         "{0} of {1}",
         crate::language::word(title),
-        visit.names.who(merchant)
+        visit.names.name_or_address(merchant)
     ))
     .tabs(tabs.collect()))
 }
@@ -110,7 +118,7 @@ pub(super) fn rating(ratings: Ratings) -> Cell {
 }
 
 /// Returns the first member that the caller is, or works for.
-pub(super) fn member(visit: &Visit<'_>) -> Option<AccountId> {
+pub(super) fn viewer_member(visit: &Visit<'_>) -> Option<AccountId> {
     visit
         .viewer
         .accounts
@@ -123,7 +131,7 @@ pub(super) fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str
     visit.forms(all, &format!("?merchant={}", merchant.address()))
 }
 
-pub(super) fn credit(rating: CreditRating) -> (&'static str, Cell) {
+pub(super) fn credit_fact(rating: CreditRating) -> (&'static str, Cell) {
     let CreditRating { score, conduct, .. } = rating;
     let text = tr!(
         "{} of 100 (good orders: {}, lost disputes: {})",

@@ -6,7 +6,7 @@ use wmall_pages::{Block, Cell, Document, show_time};
 use wmall_runtime::clock::now_ms;
 use wmall_till::Day;
 
-use super::frame::{console, shop_path};
+use super::frame::{console_page, shop_path};
 use crate::cells::{self, count, name_of, point, words};
 use crate::error::{Result, unavailable};
 use crate::http::Params;
@@ -16,7 +16,10 @@ use crate::pages::path::paged;
 use crate::site::Visit;
 
 /// Renders a result with `show`, preceded by a notice if older activity was left out.
-fn blocks<T>(found: Recent<T>, show: impl FnOnce(T) -> Result<Vec<Block>>) -> Result<Vec<Block>> {
+fn render_recent<T>(
+    found: Recent<T>,
+    show: impl FnOnce(T) -> Result<Vec<Block>>,
+) -> Result<Vec<Block>> {
     let notice = found.cut_ms.map(|at_ms| {
         Block::Notice(tr!(
             "The activity before {} UTC is left out.",
@@ -32,11 +35,11 @@ fn percent(value: u64) -> Cell {
 
 async fn segments(
     visit: &Visit<'_>,
-    of: Insights<'_>,
+    insights: Insights<'_>,
     path: &str,
     query: &Params,
 ) -> Result<Vec<Block>> {
-    blocks(of.purchases().await?, |purchases| {
+    render_recent(insights.purchases().await?, |purchases| {
         let mut scores = wmall_data::scores(&purchases, now_ms());
         let totals = wmall_data::segments(&scores).into_iter().map(|one| {
             let link = format!("{path}?segment={:?}", one.segment);
@@ -53,7 +56,7 @@ async fn segments(
         let rows = shown.into_iter().map(|one| {
             let link = format!(
                 "{}/customers?buyer={}",
-                shop_path(&of.merchant),
+                shop_path(&insights.merchant),
                 one.account.address()
             );
             [
@@ -90,8 +93,8 @@ async fn segments(
     })
 }
 
-async fn cohorts(of: Insights<'_>) -> Result<Vec<Block>> {
-    blocks(of.purchases().await?, |purchases| {
+async fn cohorts(insights: Insights<'_>) -> Result<Vec<Block>> {
+    render_recent(insights.purchases().await?, |purchases| {
         let rows = wmall_data::cohorts(&purchases, now_ms())
             .into_iter()
             .map(|one| {
@@ -126,8 +129,8 @@ async fn cohorts(of: Insights<'_>) -> Result<Vec<Block>> {
     })
 }
 
-async fn funnel(of: Insights<'_>) -> Result<Vec<Block>> {
-    blocks(of.funnel(30).await?, |funnel| {
+async fn funnel(insights: Insights<'_>) -> Result<Vec<Block>> {
+    render_recent(insights.funnel(30).await?, |funnel| {
         let rows = funnel
             .rows()
             .map(|(state, orders, share)| [words(name_of(state)), count(orders), percent(share)]);
@@ -138,12 +141,12 @@ async fn funnel(of: Insights<'_>) -> Result<Vec<Block>> {
     })
 }
 
-async fn forecast(visit: &Visit<'_>, of: Insights<'_>) -> Result<Vec<Block>> {
-    let Some(program) = visit.names.programs.get(&of.merchant) else {
+async fn forecast(visit: &Visit<'_>, insights: Insights<'_>) -> Result<Vec<Block>> {
+    let Some(program) = visit.names.programs.get(&insights.merchant) else {
         return Ok(vec![Block::text("The merchant has no points.")]);
     };
 
-    blocks(of.forecast().await?, |found| {
+    render_recent(insights.forecast().await?, |found| {
         let rows = found.days.iter().map(|day| {
             [
                 Cell::text(Day::of(day.day_ms)),
@@ -171,17 +174,17 @@ async fn forecast(visit: &Visit<'_>, of: Insights<'_>) -> Result<Vec<Block>> {
 
 async fn alerts(
     visit: &Visit<'_>,
-    of: Insights<'_>,
+    insights: Insights<'_>,
     path: &str,
     query: &Params,
 ) -> Result<Vec<Block>> {
     let decimals = visit
         .names
         .programs
-        .get(&of.merchant)
+        .get(&insights.merchant)
         .map_or(0, |program| program.decimals);
 
-    blocks(of.alerts().await?, |all| {
+    render_recent(insights.alerts().await?, |all| {
         let (shown, links) = paged(all.iter(), path, query)?;
         let rows = shown.into_iter().map(|alert| {
             let [value, usual] = [alert.value, alert.usual].map(|units| {
@@ -216,17 +219,17 @@ pub(super) async fn page(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Insights")?;
+    let page = console_page(visit, &merchant, "Insights")?;
 
     // These pages can take many seconds, so limit their concurrency to leave capacity for other
     // pages.
-    static PLACES: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(4);
-    let _place = PLACES
+    static PERMITS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(4);
+    let _permit = PERMITS
         .try_acquire()
         .map_err(|_| unavailable("busy", "too many calls are in progress"))?;
 
     let path = format!("{}/insights", shop_path(&merchant));
-    let of = Insights {
+    let insights = Insights {
         chain: &visit.site.chain,
         merchant,
     };
@@ -240,13 +243,13 @@ pub(super) async fn page(
     .map(|view| (view, format!("{path}?view={view}")));
 
     let (title, blocks) = match query.text("view") {
-        "cohorts" => ("Cohorts", cohorts(of).await?),
-        "order_funnel" => ("Order funnel", funnel(of).await?),
-        "forecast" => ("Forecast", forecast(visit, of).await?),
-        "alerts" => ("Alerts", alerts(visit, of, &path, query).await?),
+        "cohorts" => ("Cohorts", cohorts(insights).await?),
+        "order_funnel" => ("Order funnel", funnel(insights).await?),
+        "forecast" => ("Forecast", forecast(visit, insights).await?),
+        "alerts" => ("Alerts", alerts(visit, insights, &path, query).await?),
         _ => (
             "Customer segments",
-            segments(visit, of, &path, query).await?,
+            segments(visit, insights, &path, query).await?,
         ),
     };
     Ok(page

@@ -8,7 +8,7 @@ use wmall_chain_runtime::mall::{
 use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document};
 
-use super::frame::{self, start};
+use super::frame::{self, buyer_page};
 use crate::cells::{self, badge, count, name_of, point, words};
 use crate::error::{Result, denied, not_found, sentence};
 use crate::http::Params;
@@ -77,14 +77,14 @@ pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Docum
         query,
     )
     .await?;
-    let page = start(visit, "Your orders").live().section("", orders);
+    let page = buyer_page(visit, "Your orders").live().section("", orders);
 
     if !visit.has_protocol_4() {
         return Ok(page);
     }
     Ok(page.section(
         "",
-        [Block::Facts(vec![frame::credit(
+        [Block::Facts(vec![frame::credit_fact(
             visit.mall(Query::BuyerRating(buyer)).await?,
         )])],
     ))
@@ -118,7 +118,9 @@ pub(super) async fn disputed(visit: &Visit<'_>, query: &Params) -> Result<Docume
         query,
     )
     .await?;
-    Ok(start(visit, "Disputed orders").live().section("", orders))
+    Ok(buyer_page(visit, "Disputed orders")
+        .live()
+        .section("", orders))
 }
 
 /// Returns an order that the caller may see.
@@ -128,14 +130,14 @@ pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<OrderDetails> {
         id,
         party: Some(*party),
     });
-    let offices = [
+    let privileged_queries = [
         viewer.governs.then_some(Query::Dispute(id)),
         viewer
             .is_auditor
             .then_some(Query::Order { id, party: None }),
     ];
 
-    for query in Vec::from_iter(parties.chain(offices.into_iter().flatten())) {
+    for query in Vec::from_iter(parties.chain(privileged_queries.into_iter().flatten())) {
         if let Some(order) = visit.mall(query).await? {
             return Ok(order);
         }
@@ -176,7 +178,7 @@ pub(crate) async fn products(
 }
 
 /// Returns the names of the forms that the caller can use for an order now.
-fn steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
+fn available_steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
     let text = String::new;
     let all = [
         ("accept_order", Step::Accept),
@@ -293,7 +295,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     let head = [
         Block::Figures(figures),
         Block::Facts(facts),
-        visit.forms(&steps(visit, &order), &format!("?order={id}")),
+        visit.forms(&available_steps(visit, &order), &format!("?order={id}")),
         Block::Links(address.into_iter().chain(thread).collect()),
     ];
 
@@ -342,7 +344,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     });
     let history = Block::table(("history", ""), ["time", "state", "note"], history);
 
-    let page = start(visit, tr!("Order {}", id))
+    let page = buyer_page(visit, tr!("Order {}", id))
         .section("", head)
         .section("Goods", [lines])
         .section("History", [history]);

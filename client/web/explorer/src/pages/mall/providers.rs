@@ -6,7 +6,7 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Document};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::{member, start};
+use super::frame::{buyer_page, viewer_member};
 use crate::cells::{self, count, point, words};
 use crate::error::{Result, denied};
 use crate::http::Params;
@@ -14,7 +14,7 @@ use crate::language::tr;
 use crate::pages::path::paged;
 use crate::site::Visit;
 
-const LEVELS: [(Detail, &str); 3] = [
+const DETAIL_LEVELS: [(Detail, &str); 3] = [
     (Detail::Market, "market"),
     (Detail::Category, "category"),
     (Detail::Product, "product"),
@@ -36,7 +36,7 @@ async fn reports(
         .await?;
 
     let rows = all.iter().map(|one| {
-        let [market, category, product] = LEVELS.map(|(detail, name)| {
+        let [market, category, product] = DETAIL_LEVELS.map(|(detail, name)| {
             let which = format!(
                 "provider={}&report={}&detail={name}",
                 provider.address(),
@@ -68,7 +68,7 @@ async fn reports(
         rows,
     );
 
-    let Some((detail, _)) = LEVELS
+    let Some((detail, _)) = DETAIL_LEVELS
         .into_iter()
         .find(|(_, name)| *name == query.text("detail"))
     else {
@@ -119,7 +119,7 @@ async fn reports(
 }
 
 pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    let member = member(visit).ok_or_else(|| {
+    let member = viewer_member(visit).ok_or_else(|| {
         denied(
             "this page is not public",
             "Sign in with a key that may see it.",
@@ -162,7 +162,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             .map(|(_, name)| name),
     );
 
-    let page = start(visit, "Data providers").section("", [
+    let page = buyer_page(visit, "Data providers").section("", [
         Block::text("A provider's report sums the sales of the shops that have opted in. Figures are rounded, and groups of fewer than 20 buyers are left out."),
         Block::table(("providers", "Nothing is listed here."), ["data_provider", "total", "by_category", "by_product"], rows),
         Block::Facts(sharing.map(|provider| ("you_share_with", visit.names.account_cell(&provider))).into_iter().collect()),

@@ -7,7 +7,7 @@ use wmall_pages::{Block, Document, Field};
 use wmall_runtime::clock::now_ms;
 use wmall_till::{Day, Grouping, SalesReport};
 
-use super::frame::{console, shop_path};
+use super::frame::{console_page, shop_path};
 use crate::cells::{self, count, point, words};
 use crate::error::{Result, denied, invalid, unavailable};
 use crate::http::{Params, Reply};
@@ -15,7 +15,11 @@ use crate::language::word;
 use crate::pages::path::paged;
 use crate::site::Visit;
 
-async fn read(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<SalesReport> {
+async fn read_sales_report(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<SalesReport> {
     visit.require(Audience::Account(merchant))?;
     let days = Day::range(query.optional("from")?, query.optional("to")?, now_ms());
     if days.is_empty() {
@@ -32,7 +36,7 @@ async fn read(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<
 }
 
 pub(super) async fn csv(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Reply> {
-    let bytes = read(visit, merchant, query)
+    let bytes = read_sales_report(visit, merchant, query)
         .await?
         .csv()
         .map_err(|why| unavailable("internal", why))?;
@@ -47,7 +51,7 @@ pub(super) async fn sales(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Sales")?;
+    let page = console_page(visit, &merchant, "Sales")?;
     let path = format!("{}/sales", shop_path(&merchant));
     let SalesReport {
         orders,
@@ -57,7 +61,7 @@ pub(super) async fn sales(
         commissions,
         proceeds,
         rows,
-    } = read(visit, merchant, query).await?;
+    } = read_sales_report(visit, merchant, query).await?;
 
     let amounts = [
         ("sales", sales),
@@ -119,7 +123,7 @@ pub(super) async fn sales(
         .section(
             "",
             [
-                query.filter(path, fields, "Show"),
+                query.filter_form(path, fields, "Show"),
                 Block::Figures(figures.collect()),
                 about,
             ],
@@ -132,7 +136,7 @@ pub(super) async fn market(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Market reports")?;
+    let page = console_page(visit, &merchant, "Market reports")?;
     let path = format!("{}/reports", shop_path(&merchant));
     let all: Vec<Report> = visit
         .mall(Query::Reports {

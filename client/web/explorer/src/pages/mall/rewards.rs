@@ -7,14 +7,14 @@ use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::start;
+use super::frame::buyer_page;
 use crate::cells::{self, count, name_of, words};
 use crate::error::Result;
 use crate::http::Params;
 use crate::names::grouped;
 use crate::site::Visit;
 
-fn wmall(units: u64) -> Cell {
+fn wmall_cell(units: u64) -> Cell {
     Cell::new(
         format!("{} WMALL", grouped(units, WMALL_DECIMALS)),
         units.to_string(),
@@ -24,10 +24,10 @@ fn wmall(units: u64) -> Cell {
 
 pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let own = visit.viewer.accounts.first().copied();
-    let mut page = start(visit, "Invitations and rewards");
+    let mut page = buyer_page(visit, "Invitations and rewards");
     if let Some(account) = query.optional("account")?.or(own) {
         visit.require(Audience::Account(account))?;
-        let found: Contributor = visit.query(queries::Contributor { account }).await?;
+        let contributor: Contributor = visit.query(queries::Contributor { account }).await?;
 
         let invitation = match visit.site.service.get() {
             Some(service) => cells::id(service.invitation(&account)),
@@ -37,13 +37,13 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                 format!("/app/#invite?by={}", account.address()),
             ),
         };
-        let referrer = found
+        let referrer = contributor
             .referrer
             .map(|referrer| ("referrer", visit.names.account_cell(&referrer)));
 
         let forms = [
-            (found.claimable > 0, "claim_wmall"),
-            (found.referrer.is_none(), "accept_invitation"),
+            (contributor.claimable > 0, "claim_wmall"),
+            (contributor.referrer.is_none(), "accept_invitation"),
         ];
         let forms = Vec::from_iter(
             forms
@@ -52,7 +52,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                 .map(|(_, name)| name),
         );
 
-        let rows = found.statements.iter().flat_map(|statement| {
+        let rows = contributor.statements.iter().flat_map(|statement| {
             statement.lines.iter().map(|line| {
                 [
                     words(&statement.month),
@@ -68,8 +68,8 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                 "",
                 [
                     Block::Figures(vec![
-                        ("rewards_to_claim", wmall(found.claimable)),
-                        ("accounts_invited", count(found.invited)),
+                        ("rewards_to_claim", wmall_cell(contributor.claimable)),
+                        ("accounts_invited", count(contributor.invited)),
                     ]),
                     Block::Facts(
                         [("invitation", invitation)]
@@ -90,19 +90,19 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             );
     }
 
-    let found: GrowthOverview = visit
+    let overview: GrowthOverview = visit
         .query(queries::GrowthOverview { at_ms: now_ms() })
         .await?;
     let rows = [
-        (Pool::Community, found.community),
-        (Pool::Marketing, found.marketing),
+        (Pool::Community, overview.community),
+        (Pool::Marketing, overview.marketing),
     ]
     .map(|(pool, fund)| {
         [
             words(name_of(pool)),
-            wmall(fund.budget),
-            wmall(fund.spent),
-            wmall(fund.available()),
+            wmall_cell(fund.budget),
+            wmall_cell(fund.spent),
+            wmall_cell(fund.available()),
         ]
     });
 
@@ -110,7 +110,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         own.is_some_and(|own| visit.names.members.contains_key(&own)) || visit.viewer.governs;
     Ok(page.section("Campaign", [
         Block::text("Sellers, customers, communities and referrers earn WMALL from each fee. The rate falls over time."),
-        Block::Facts(vec![("reward_rate", Cell::text(crate::words::percent(found.rate_bps.into())))]),
+        Block::Facts(vec![("reward_rate", Cell::text(crate::words::percent(overview.rate_bps.into())))]),
         Block::table(("funds", ""), ["allocation", "budget", "rewarded", "left_to_earn"], rows),
         visit.forms(if is_member { &["start_campaign", "fund_rewards"] } else { &[] }, ""),
     ]))

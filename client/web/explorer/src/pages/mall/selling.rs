@@ -9,7 +9,7 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document, Field, show_time};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::{console, forms, location, shop_path};
+use super::frame::{console_page, forms, location, shop_path};
 use crate::cells::{self, badge, count, name_of, point, words};
 use crate::error::Result;
 use crate::http::Params;
@@ -17,7 +17,7 @@ use crate::language::tr;
 use crate::pages::path::ROWS;
 use crate::site::Visit;
 
-pub(super) fn methods(policy: &Policy) -> Block {
+pub(super) fn delivery_methods(policy: &Policy) -> Block {
     let rows = policy.methods.iter().map(|one| {
         let kind = if one.is_pickup {
             Fulfilment::Pickup
@@ -47,7 +47,10 @@ pub(super) fn methods(policy: &Policy) -> Block {
 }
 
 /// Returns the fact that says whom a shop sells to: anyone, or only verified buyers.
-pub(super) async fn buyers(visit: &Visit<'_>, policy: &Policy) -> Result<(&'static str, Cell)> {
+pub(super) async fn eligible_buyers(
+    visit: &Visit<'_>,
+    policy: &Policy,
+) -> Result<(&'static str, Cell)> {
     let Some(wanted) = &policy.verification else {
         return Ok(("sells_to", words(tr!("Anyone"))));
     };
@@ -57,14 +60,19 @@ pub(super) async fn buyers(visit: &Visit<'_>, policy: &Policy) -> Result<(&'stat
         "sells_to",
         words(tr!(
             "Buyers that {} has verified, until {} UTC",
-            visit.names.who(&terms.issuer),
+            visit.names.name_or_address(&terms.issuer),
             show_time(terms.until_ms)
         )),
     ))
 }
 
 /// Returns the link to the page that follows `after`.
-fn more(merchant: &AccountId, page: &str, query: &Params, after: Option<String>) -> Block {
+fn next_page_link(
+    merchant: &AccountId,
+    page: &str,
+    query: &Params,
+    after: Option<String>,
+) -> Block {
     let path = format!("{}/{page}", shop_path(merchant));
     Block::Links(
         after
@@ -79,7 +87,7 @@ pub(super) async fn policy(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Delivery and promotions")?;
+    let page = console_page(visit, &merchant, "Delivery and promotions")?;
     let policy: Policy = visit.mall(Query::Policy(merchant)).await?;
     let coupons: Vec<IssuedCoupon> = visit
         .mall(Query::Coupons {
@@ -122,7 +130,7 @@ pub(super) async fn policy(
     ];
 
     let facts = vec![
-        buyers(visit, &policy).await?,
+        eligible_buyers(visit, &policy).await?,
         (
             "second_level",
             Cell::text(crate::words::percent(policy.second_level_bps.into())),
@@ -132,7 +140,7 @@ pub(super) async fn policy(
         .section(
             "Delivery",
             [
-                methods(&policy),
+                delivery_methods(&policy),
                 forms(
                     visit,
                     &merchant,
@@ -153,7 +161,7 @@ pub(super) async fn policy(
                     &["set_sale_price", "issue_coupon", "end_coupon"],
                 ),
                 Block::table(("coupons", "There are no coupons."), columns, rows),
-                more(
+                next_page_link(
                     &merchant,
                     "selling",
                     query,
@@ -177,8 +185,8 @@ pub(super) async fn inventory(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Inventory")?;
-    let only: Option<String> = query.optional("sku")?;
+    let page = console_page(visit, &merchant, "Inventory")?;
+    let only_sku: Option<String> = query.optional("sku")?;
 
     let first: Vec<Offer> = visit
         .mall(Query::Catalogue {
@@ -187,7 +195,7 @@ pub(super) async fn inventory(
             at_ms: now_ms(),
         })
         .await?;
-    let skus = only.clone().map_or_else(
+    let skus = only_sku.clone().map_or_else(
         || {
             first
                 .into_iter()
@@ -225,7 +233,7 @@ pub(super) async fn inventory(
         let lines = record
             .lines
             .iter()
-            .filter(|line| only.iter().all(|sku| *sku == line.sku))
+            .filter(|line| only_sku.iter().all(|sku| *sku == line.sku))
             .take(MAX_BATCH);
         lines.map(move |line| {
             [
@@ -258,7 +266,7 @@ pub(super) async fn inventory(
             "",
             [
                 forms(visit, &merchant, &["record_stock", "set_locations"]),
-                query.filter(format!("{}/inventory", shop_path(&merchant)), [sku], "Show"),
+                query.filter_form(format!("{}/inventory", shop_path(&merchant)), [sku], "Show"),
                 Block::table(
                     ("stock", "Nothing is listed here."),
                     ["sku", "location", "available", "reserved", "sold"],
@@ -270,7 +278,7 @@ pub(super) async fn inventory(
             "Stock records",
             [
                 Block::table(("records", "Nothing is listed here."), columns, rows),
-                more(
+                next_page_link(
                     &merchant,
                     "inventory",
                     query,
@@ -287,7 +295,7 @@ pub(super) async fn customers(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console(visit, &merchant, "Customers")?;
+    let page = console_page(visit, &merchant, "Customers")?;
     let all: Vec<ShopCustomer> = match query.optional("buyer")? {
         Some(buyer) => visit
             .mall::<Option<_>>(Query::Customer { merchant, buyer })
@@ -354,13 +362,13 @@ pub(super) async fn customers(
     Ok(page.section(
         "",
         [
-            query.filter(
+            query.filter_form(
                 format!("{}/customers", shop_path(&merchant)),
                 [Field::new("text", "buyer", "Address")],
                 "Show",
             ),
             Block::table(("customers", "Nobody has ordered yet."), columns, rows),
-            more(
+            next_page_link(
                 &merchant,
                 "customers",
                 query,

@@ -12,7 +12,7 @@ use wmall_proto::FileId;
 use wmall_runtime::clock::now_ms;
 use wmall_till::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type};
 
-use super::frame::{self, rating, start};
+use super::frame::{self, buyer_page, rating};
 use crate::cells::{self, badge, count, words};
 use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
@@ -31,7 +31,7 @@ fn referral(query: &Params) -> Params {
 
 pub(crate) fn cards(
     visit: &Visit<'_>,
-    names: (&'static str, &'static str),
+    labels: (&'static str, &'static str),
     offers: &[Offer],
     query: &Params,
 ) -> Block {
@@ -79,8 +79,8 @@ pub(crate) fn cards(
     };
 
     Block::Cards {
-        key: names.0,
-        empty: names.1,
+        key: labels.0,
+        empty: labels.1,
         cards: offers.iter().map(card).collect(),
     }
 }
@@ -99,7 +99,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             ..Search::default()
         };
     let title = search.merchant.map_or("Mall".into(), |merchant| {
-        verbatim(&visit.names.who(&merchant))
+        verbatim(&visit.names.name_or_address(&merchant))
     });
 
     let Results { offers, next } = visit.mall(Query::Search(search)).await?;
@@ -126,7 +126,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let more = next.map(|from| ("more", query.url("/mall", &[("from", &from.to_string())])));
 
     let mut page =
-        start(visit, title).section("", [query.filter("/mall", fields, "Find products")]);
+        buyer_page(visit, title).section("", [query.filter_form("/mall", fields, "Find products")]);
     if !banners.is_empty() {
         page = page.section("Featured", [cards(visit, ("banners", ""), &banners, query)]);
     }
@@ -153,7 +153,11 @@ pub(crate) async fn offer(visit: &Visit<'_>, id: u32) -> Result<Offer> {
     found.ok_or_else(|| not_found("there is no such product").hint("Search the storefront."))
 }
 
-async fn read(visit: &Visit<'_>, FileHash(id): FileHash, max_bytes: u64) -> Option<Vec<u8>> {
+async fn read_from_store(
+    visit: &Visit<'_>,
+    FileHash(id): FileHash,
+    max_bytes: u64,
+) -> Option<Vec<u8>> {
     let source = Source::File(FileId(id));
     tokio::time::timeout(
         STORE_TIMEOUT,
@@ -174,12 +178,14 @@ pub(super) async fn image(visit: &Visit<'_>, product: u32, index: usize) -> Resu
         .images
         .get(index)
         .ok_or_else(missing)?;
-    let bytes = read(visit, id, MAX_IMAGE_BYTES).await.ok_or_else(missing)?;
+    let bytes = read_from_store(visit, id, MAX_IMAGE_BYTES)
+        .await
+        .ok_or_else(missing)?;
     Ok(Reply::Image(image_type(&bytes).ok_or_else(missing)?, bytes))
 }
 
 pub(crate) async fn description_text(visit: &Visit<'_>, id: FileHash) -> Option<String> {
-    String::from_utf8(read(visit, id, MAX_DESCRIPTION_BYTES).await?).ok()
+    String::from_utf8(read_from_store(visit, id, MAX_DESCRIPTION_BYTES).await?).ok()
 }
 
 async fn description(visit: &Visit<'_>, id: FileHash) -> Vec<Block> {
@@ -199,7 +205,7 @@ async fn description(visit: &Visit<'_>, id: FileHash) -> Vec<Block> {
 }
 
 /// Returns the cart and wish list forms, or directs a caller that cannot sign to a wallet.
-fn buying(
+fn purchase_blocks(
     visit: &Visit<'_>,
     Offer {
         product,
@@ -362,9 +368,9 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
         variants,
     );
 
-    let mut page = start(visit, verbatim(&details.name))
+    let mut page = buyer_page(visit, verbatim(&details.name))
         .half("", about)
-        .half("Buy", buying(visit, &offer, query))
+        .half("Buy", purchase_blocks(visit, &offer, query))
         .section("Variants", [variants]);
     if let Some(id) = details.description {
         page = page.section("Description", description(visit, id).await);
@@ -391,8 +397,8 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
 async fn shop_terms(visit: &Visit<'_>, merchant: wmall_ledger::AccountId) -> Result<[Block; 3]> {
     let policy: Policy = visit.mall(Query::Policy(merchant)).await?;
     let facts = vec![
-        frame::credit(visit.mall(Query::ShopRating(merchant)).await?),
-        super::selling::buyers(visit, &policy).await?,
+        frame::credit_fact(visit.mall(Query::ShopRating(merchant)).await?),
+        super::selling::eligible_buyers(visit, &policy).await?,
     ];
     let write = visit.can_sign.then(|| {
         (
@@ -402,7 +408,7 @@ async fn shop_terms(visit: &Visit<'_>, merchant: wmall_ledger::AccountId) -> Res
     });
     Ok([
         Block::Facts(facts),
-        super::selling::methods(&policy),
+        super::selling::delivery_methods(&policy),
         Block::Links(write.into_iter().collect()),
     ])
 }

@@ -7,13 +7,13 @@ use wmall_ledger::{AssetId, decode};
 use wmall_pages::Field;
 
 use super::fields::{address, file, number, reference, text};
-use crate::error::{Result, invalid, mistyped};
+use crate::error::{Result, invalid, not_found_as_invalid};
 use crate::http::Params;
 use crate::language::tr;
-use crate::wallet::dialog::{Dialog, Input, Intent, Step};
+use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
 use crate::wallet::{home, request};
 
-fn payment(assets: Vec<(String, String)>) -> [Field; 4] {
+fn payment_fields(assets: Vec<(String, String)>) -> [Field; 4] {
     let memo = text("memo", "Memo")
         .optional()
         .hint("Validators and auditors can read it.");
@@ -36,18 +36,18 @@ pub(super) async fn about_decision(form: &Dialog<'_>) -> Result<&'static str> {
     Ok("This drafts a decision, which takes effect once enough council members have signed it.")
 }
 
-pub(super) async fn send(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn send(form: &mut Dialog<'_>) -> FormResult {
     let recipient = form.field(address("to", "Recipient's address"));
     let assets = form
-        .owned(form.visit.names.assets.keys().copied().collect())
+        .asset_options_with_balances(form.visit.names.assets.keys().copied().collect())
         .await?;
-    let [asset, amount, memo, reference] = form.ask("Send", "", payment(assets))?;
+    let [asset, amount, memo, reference] = form.ask("Send", "", payment_fields(assets))?;
 
     let info = match asset.text().parse() {
         Ok(id) => form.chain.asset(AssetId(id)).await,
         Err(_) => form.chain.asset_by_symbol(asset.text()).await,
     };
-    let info = info.map_err(mistyped)?;
+    let info = info.map_err(not_found_as_invalid)?;
 
     let to = recipient.get()?;
     if !recipient.text().to_lowercase().starts_with("wmall1") {
@@ -73,7 +73,7 @@ pub(super) async fn send(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn request_payment(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn request_payment(form: &mut Dialog<'_>) -> FormResult {
     let names = &form.visit.names;
     let mut assets = Vec::from_iter(names.assets.keys().copied());
     assets.sort_by_cached_key(|asset| {
@@ -91,11 +91,15 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> Step {
     let options = payees.iter().map(|payee| {
         (
             payee.address(),
-            crate::language::verbatim(&names.who(payee)),
+            crate::language::verbatim(&names.name_or_address(payee)),
         )
     });
     let payee = form.field(Field::select("merchant", "Pay to", options));
-    let inputs = form.ask("Request a payment", "", payment(form.assets(assets)))?;
+    let inputs = form.ask(
+        "Request a payment",
+        "",
+        payment_fields(form.asset_options(assets)),
+    )?;
 
     let values = Params(
         inputs
@@ -109,14 +113,14 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> Step {
     )?))
 }
 
-pub(super) async fn pay_request(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn pay_request(form: &mut Dialog<'_>) -> FormResult {
     form.form.button = "Continue";
     let field = Field::new("textarea", "request", "Payment request").hint("It starts with wmall:");
     let [request] = form.ask("Pay a request", "", [field])?;
     Ok(Intent::Show(request::read(form.visit, request.text())?))
 }
 
-pub(super) async fn sign_in_to_explorer(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn sign_in_to_explorer(form: &mut Dialog<'_>) -> FormResult {
     form.form.button = "Continue";
     let about = "Paste the challenge from an explorer's sign-in page. Signing it spends nothing.";
     let [challenge] = form.ask(
@@ -127,7 +131,7 @@ pub(super) async fn sign_in_to_explorer(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Show(home::sign_in(form.key, challenge.text())?))
 }
 
-pub(super) async fn admit_member(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn admit_member(form: &mut Dialog<'_>) -> FormResult {
     let roles = [
         ("merchant", "Merchant"),
         ("gateway", "Gateway"),
@@ -160,14 +164,14 @@ pub(super) async fn admit_member(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn set_status(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn set_status(form: &mut Dialog<'_>) -> FormResult {
     let statuses = [
         ("suspended", "Suspended"),
         ("active", "Active"),
         ("revoked", "Revoked"),
     ];
     let fields = [
-        Field::select("account", "Member", form.members(None)),
+        Field::select("account", "Member", form.member_options(None)),
         Field::select("status", "Status", statuses),
     ];
     let [account, status] =
@@ -182,7 +186,7 @@ pub(super) async fn set_status(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn set_parameter(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn set_parameter(form: &mut Dialog<'_>) -> FormResult {
     let all = form.visit.rpc.module_parameters().await?;
     let all = all
         .iter()
@@ -196,7 +200,7 @@ pub(super) async fn set_parameter(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn review_decision(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn review_decision(form: &mut Dialog<'_>) -> FormResult {
     form.visit.require(Audience::Governance)?;
     let about = "Open the file that another council member has sent you.";
     let [decision] = form.ask("Review a decision", about, [file("Decision file")])?;
@@ -205,7 +209,7 @@ pub(super) async fn review_decision(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn name_guardians(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn name_guardians(form: &mut Dialog<'_>) -> FormResult {
     let about =
         "If you lose your key, your guardians can replace it. You can object during the delay.";
     let fields = [
@@ -228,7 +232,7 @@ pub(super) async fn name_guardians(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Act(recovery::Act::SetGuardians(guardians).body()))
 }
 
-pub(super) async fn recover_account(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn recover_account(form: &mut Dialog<'_>) -> FormResult {
     let about = "As a guardian, confirm in person that the owner asks for this. The new key gets the whole account.";
     let [account, key] = form.ask(
         "Recover an account",
@@ -249,7 +253,7 @@ pub(super) async fn recover_account(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn keep_my_key(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn keep_my_key(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Keep my key",
         "This cancels all requests to replace your key.",
@@ -258,7 +262,7 @@ pub(super) async fn keep_my_key(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Act(recovery::Act::Object.body()))
 }
 
-pub(super) async fn grant_allowance(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn grant_allowance(form: &mut Dialog<'_>) -> FormResult {
     let fields = [
         address("account", "Address"),
         number("units", "Units").value(256),

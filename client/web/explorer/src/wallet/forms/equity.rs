@@ -13,27 +13,27 @@ use wmall_pages::Field;
 
 use super::fields::{file, number, text};
 use crate::error::{Result, invalid};
-use crate::wallet::dialog::{Dialog, Input, Intent, Step};
+use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
 
 /// The names of a ballot's fields.
-const CHOICES: [&str; gov::MAX_SEATS] = [
+const CANDIDATE_FIELDS: [&str; gov::MAX_SEATS] = [
     "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9", "c10", "c11", "c12", "c13", "c14", "c15",
     "c16", "c17", "c18", "c19", "c20", "c21",
 ];
 
-async fn place(
+async fn place_order(
     form: &mut Dialog<'_>,
     side: Side,
     title: &'static str,
     about: &'static str,
-) -> Step {
+) -> FormResult {
     let names = &form.visit.names;
     let traded = names.wmall().into_iter().chain(form.points());
     let fields = [
         Field::select(
             "asset",
             "Asset",
-            traded.map(|asset| (names.key(asset), names.key(asset))),
+            traded.map(|asset| (names.symbol_or_id(asset), names.symbol_or_id(asset))),
         ),
         number("amount", "Amount"),
         number("price", "Limit price in POINT")
@@ -61,7 +61,7 @@ async fn place(
     ))
 }
 
-pub(super) async fn claim_dividends(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn claim_dividends(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Claim dividends",
         "They are paid to your account in POINT.",
@@ -70,7 +70,7 @@ pub(super) async fn claim_dividends(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Act(equity::Act::Claim.body()))
 }
 
-pub(super) async fn claim_rewards(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn claim_rewards(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Claim rewards",
         "Rewards for trade and storage are paid in POINT.",
@@ -79,8 +79,8 @@ pub(super) async fn claim_rewards(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Act(rewards::Act::Claim.body()))
 }
 
-pub(super) async fn buy(form: &mut Dialog<'_>) -> Step {
-    place(
+pub(super) async fn buy(form: &mut Dialog<'_>) -> FormResult {
+    place_order(
         form,
         Side::Buy,
         "Buy",
@@ -89,13 +89,13 @@ pub(super) async fn buy(form: &mut Dialog<'_>) -> Step {
     .await
 }
 
-pub(super) async fn sell(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn sell(form: &mut Dialog<'_>) -> FormResult {
     let about =
         "The amount is held until the order trades or expires, and earns no dividends meanwhile.";
-    place(form, Side::Sell, "Sell", about).await
+    place_order(form, Side::Sell, "Sell", about).await
 }
 
-pub(super) async fn cancel_order(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn cancel_order(form: &mut Dialog<'_>) -> FormResult {
     let [order] = form.ask(
         "Cancel an order",
         "What has not traded returns to you.",
@@ -110,7 +110,7 @@ pub(super) async fn cancel_order(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn trade_with_treasury(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn trade_with_treasury(form: &mut Dialog<'_>) -> FormResult {
     let side = Field::select(
         "side",
         "Trade",
@@ -131,7 +131,7 @@ pub(super) async fn trade_with_treasury(form: &mut Dialog<'_>) -> Step {
     )))
 }
 
-pub(super) async fn lock_wmall(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn lock_wmall(form: &mut Dialog<'_>) -> FormResult {
     let about = "Locked WMALL gives voting weight, and still earns dividends. If you lower the total, the difference \
                  returns after some weeks.";
     let [amount] = form.ask(
@@ -148,7 +148,7 @@ pub(super) async fn lock_wmall(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn elect(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn elect(form: &mut Dialog<'_>) -> FormResult {
     let all = form
         .chain
         .association()
@@ -156,13 +156,21 @@ pub(super) async fn elect(form: &mut Dialog<'_>) -> Step {
         .contenders
         .into_iter()
         .filter_map(|one| one.candidate);
-    let all = all
-        .filter(|one| !one.is_retiring)
-        .map(|one| (one.member.address(), form.visit.names.who(&one.member)));
+    let all = all.filter(|one| !one.is_retiring).map(|one| {
+        (
+            one.member.address(),
+            form.visit.names.name_or_address(&one.member),
+        )
+    });
     let options = Vec::from_iter([(String::new(), "None".into())].into_iter().chain(all));
 
     let field = |name| form.field(Field::select(name, "Candidate", options.clone()).optional());
-    let choices = Vec::from_iter(CHOICES.into_iter().take(options.len() - 1).map(field));
+    let choices = Vec::from_iter(
+        CANDIDATE_FIELDS
+            .into_iter()
+            .take(options.len() - 1)
+            .map(field),
+    );
     let about =
         "Each candidate that you choose gets your whole weight. This replaces your earlier ballot.";
     let [] = form.ask("Vote in the election", about, [])?;
@@ -184,14 +192,14 @@ pub(super) async fn elect(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn stand_for_election(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn stand_for_election(form: &mut Dialog<'_>) -> FormResult {
     let fields = [file("Node's statement").hint("The file from wmall gov ready.")];
     let [node] = form.ask("Stand for election", "This locks the stake.", fields)?;
     let node = decode(&node.file()).map_err(|_| invalid("this file is not a node's statement"))?;
     Ok(Intent::Act(gov::Act::Stand(node).body()))
 }
 
-pub(super) async fn retire(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn retire(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Retire",
         "You withdraw as a candidate, and give up your seat.",
@@ -200,7 +208,7 @@ pub(super) async fn retire(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Act(gov::Act::Retire.body()))
 }
 
-pub(super) async fn propose(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn propose(form: &mut Dialog<'_>) -> FormResult {
     let decision = file("Decision file")
         .optional()
         .hint("Without one, the proposal is plain text.");
@@ -224,7 +232,7 @@ pub(super) async fn propose(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Act(gov::Act::Propose(motion).body()))
 }
 
-pub(super) async fn vote(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn vote(form: &mut Dialog<'_>) -> FormResult {
     let choice = Field::select(
         "choice",
         "Your vote",
@@ -245,7 +253,7 @@ pub(super) async fn vote(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn cast_ballot(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn cast_ballot(form: &mut Dialog<'_>) -> FormResult {
     let ballot = text("ballot", "Ballot")
         .hint("For ranked choice, list the options' numbers with the best first, such as 2,1.");
     let [proposal, ballot] = form.ask(

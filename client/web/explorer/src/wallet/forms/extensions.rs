@@ -12,9 +12,9 @@ use crate::cells;
 use crate::error::invalid;
 use crate::language::{tr, verbatim};
 use crate::names;
-use crate::wallet::dialog::{Dialog, Intent, Step};
+use crate::wallet::dialog::{Dialog, FormResult, Intent};
 
-pub(super) async fn call_contract(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
     let contract = form.chain.contract(form.hidden("contract")?).await?;
     let names = &form.visit.names;
     let fields = [
@@ -30,7 +30,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> Step {
         Field::select(
             "asset",
             "Asset",
-            form.assets(
+            form.asset_options(
                 names
                     .point()
                     .into_iter()
@@ -83,7 +83,7 @@ fn evm_address() -> Field {
     text("to", "EVM address").hint("It starts with 0x.")
 }
 
-pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> FormResult {
     let about = "If no relay mints the tokens within six hours, the WMALL returns to you.";
     let [to, amount] = form.ask(
         "Send to the EVM chain",
@@ -102,12 +102,12 @@ pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> FormResult {
     let all: Overview = form.visit.query(queries::EvmOverview { at_ms: 0 }).await?;
     let gateways = all.vaults.iter().map(|vault| {
         (
             vault.gateway.address(),
-            verbatim(&form.visit.names.who(&vault.gateway)),
+            verbatim(&form.visit.names.name_or_address(&vault.gateway)),
         )
     });
     let fields = [

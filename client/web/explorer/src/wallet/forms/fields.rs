@@ -7,11 +7,11 @@ use wmall_ledger::AssetId;
 use wmall_pages::Field;
 use wmall_till::FileOptions;
 
-use crate::error::{Result, mistyped};
+use crate::error::{Result, not_found_as_invalid};
 use crate::language::tr;
 use crate::wallet::dialog::{Dialog, Input};
 
-type Options = Vec<(String, String)>;
+type SelectOptions = Vec<(String, String)>;
 
 pub(super) fn text(name: &'static str, label: &'static str) -> Field {
     Field::new("text", name, label)
@@ -74,9 +74,9 @@ impl Dialog<'_> {
         all
     }
 
-    pub(super) fn assets(&self, all: Vec<AssetId>) -> Options {
+    pub(super) fn asset_options(&self, all: Vec<AssetId>) -> SelectOptions {
         let names = &self.visit.names;
-        let option = |id| match (names.key(id), names.assets.get(&id)) {
+        let option = |id| match (names.symbol_or_id(id), names.assets.get(&id)) {
             (key, Some(asset)) if asset.name != key => {
                 (key.clone(), format!("{key} ({})", asset.name))
             }
@@ -105,14 +105,17 @@ impl Dialog<'_> {
         Ok(all)
     }
 
-    pub(super) async fn owned(&self, all: Vec<AssetId>) -> Result<Options> {
+    pub(super) async fn asset_options_with_balances(
+        &self,
+        all: Vec<AssetId>,
+    ) -> Result<SelectOptions> {
         let names = &self.visit.names;
         let option = |(asset, units)| {
             (
-                names.key(asset),
+                names.symbol_or_id(asset),
                 tr!(
                     "{} (you have {})",
-                    names.key(asset),
+                    names.symbol_or_id(asset),
                     names.amount(asset, units)
                 ),
             )
@@ -121,7 +124,7 @@ impl Dialog<'_> {
     }
 
     /// Lists the active members with a role, or all members.
-    pub(super) fn members(&self, role: Option<Role>) -> Options {
+    pub(super) fn member_options(&self, role: Option<Role>) -> SelectOptions {
         let all = self.visit.names.members.values();
         all.filter(|member| {
             role.is_none_or(|role| member.roles.contains(&role) && member.status == Status::Active)
@@ -141,7 +144,7 @@ impl Dialog<'_> {
             .chain
             .merchant_by_symbol(symbol.text())
             .await
-            .map_err(mistyped)?;
+            .map_err(not_found_as_invalid)?;
         Ok(self.chain.points(&merchant).await?)
     }
 }

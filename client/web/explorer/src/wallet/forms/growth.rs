@@ -9,9 +9,9 @@ use wmall_pages::Field;
 
 use super::fields::{number, text};
 use crate::error::invalid;
-use crate::wallet::dialog::{Dialog, Intent, Step};
+use crate::wallet::dialog::{Dialog, FormResult, Intent};
 
-pub(super) async fn accept_invitation(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn accept_invitation(form: &mut Dialog<'_>) -> FormResult {
     let about = "Its sender earns from your orders and fees, and so can estimate them. This costs you nothing, and cannot be changed.";
     let [link] = form.ask("Accept invitation", about, [text("by", "Link or address")])?;
     Ok(Intent::Act(
@@ -22,12 +22,12 @@ pub(super) async fn accept_invitation(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn claim_wmall(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn claim_wmall(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask("Claim WMALL", "", [])?;
     Ok(Intent::Act(Act::Claim.body()))
 }
 
-pub(super) async fn start_campaign(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn start_campaign(form: &mut Dialog<'_>) -> FormResult {
     let fields = [
         number("community", "Budget for activity in WMALL"),
         number("marketing", "Budget for invitations in WMALL"),
@@ -48,7 +48,7 @@ pub(super) async fn start_campaign(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Decide(Act::Start(campaign).body()))
 }
 
-pub(super) async fn fund_rewards(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn fund_rewards(form: &mut Dialog<'_>) -> FormResult {
     let pool = Field::select(
         "pool",
         "Allocation",
@@ -79,7 +79,7 @@ pub(super) async fn fund_rewards(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn turn_on_messages(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn turn_on_messages(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Turn on messages",
         "This publishes the key to which others encrypt their messages.",
@@ -88,7 +88,7 @@ pub(super) async fn turn_on_messages(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Act(Mailbox::registration(form.key)))
 }
 
-pub(super) async fn admit_data_provider(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn admit_data_provider(form: &mut Dialog<'_>) -> FormResult {
     let change = Field::select(
         "is_admitted",
         "Change",
@@ -98,7 +98,7 @@ pub(super) async fn admit_data_provider(form: &mut Dialog<'_>) -> Step {
         ],
     );
     let fields = [
-        Field::select("account", "Account", form.members(None)),
+        Field::select("account", "Account", form.member_options(None)),
         change,
     ];
     let [account, is_admitted] = form.ask("Admit data provider", "", fields)?;

@@ -14,16 +14,16 @@ use wmall_till::{Export, ExportOptions, Profile, member_number};
 use super::core::about_decision;
 use super::fields::{address, file, file_format, file_options, number, reference, text};
 use crate::cells::{self, count};
-use crate::error::{Result, denied, invalid, invalid_file, mistyped, unavailable};
+use crate::error::{Result, denied, invalid, invalid_file, not_found_as_invalid, unavailable};
 use crate::language::tr;
 use crate::names::point;
-use crate::wallet::actions::{Plan, Review};
-use crate::wallet::dialog::{Dialog, Input, Intent, Step};
+use crate::wallet::actions::{ActionPlan, Review};
+use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
 use crate::wallet::mall::import::findings;
 
 /// Returns the merchant that the URL names, or else the first merchant that the caller is or works
 /// for. Fails if the caller may not see that merchant's account.
-fn merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
+fn selected_merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
     let first = form
         .visit
         .merchants()
@@ -40,8 +40,11 @@ fn merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
     Ok(merchant.unwrap_or(first))
 }
 
-async fn own_points(form: &mut Dialog<'_>) -> Result<Program> {
-    form.chain.points(&merchant(form)?).await.map_err(mistyped)
+async fn selected_program(form: &mut Dialog<'_>) -> Result<Program> {
+    form.chain
+        .points(&selected_merchant(form)?)
+        .await
+        .map_err(not_found_as_invalid)
 }
 
 fn require_own_key(form: &mut Dialog<'_>) -> Result<()> {
@@ -49,7 +52,7 @@ fn require_own_key(form: &mut Dialog<'_>) -> Result<()> {
         "only the merchant's own key manages its staff and its return period",
         "Open the wallet with that key.",
     );
-    if merchant(form)? == form.key.account() {
+    if selected_merchant(form)? == form.key.account() {
         Ok(())
     } else {
         Err(denied)
@@ -70,7 +73,7 @@ fn secret_of(form: &Dialog<'_>, program: &Program) -> Result<MemberSecret> {
         .ok_or_else(|| denied("member numbers need the merchant's secret", hint))
 }
 
-fn member(form: &mut Dialog<'_>, program: &Program, number: Input<'_>) -> Result<MemberId> {
+fn member_id(form: &mut Dialog<'_>, program: &Program, number: Input<'_>) -> Result<MemberId> {
     let number = member_number(number.text())
         .map_err(invalid)?
         .ok_or_else(|| invalid("the member number is empty"))?;
@@ -78,11 +81,11 @@ fn member(form: &mut Dialog<'_>, program: &Program, number: Input<'_>) -> Result
     Ok(secret_of(form, program)?.exact_member(number))
 }
 
-fn receipt(label: &'static str) -> Field {
+fn receipt_field(label: &'static str) -> Field {
     text("reference", label).hint("Each number counts once, so it is safe to repeat.")
 }
 
-fn record(merchant: AccountId, reference: Input<'_>, change: Change) -> Step {
+fn record_entry(merchant: AccountId, reference: Input<'_>, change: Change) -> FormResult {
     let entries = vec![Entry {
         reference: reference.get()?,
         change,
@@ -92,11 +95,15 @@ fn record(merchant: AccountId, reference: Input<'_>, change: Change) -> Step {
     ))
 }
 
-pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn convert(form: &mut Dialog<'_>) -> FormResult {
     let tradable = Vec::from_iter(form.points().into_iter().chain(form.visit.names.point()));
     let fields = [
-        Field::select("from", "From", form.owned(tradable.clone()).await?),
-        Field::select("to", "To", form.assets(tradable).into_iter().rev()),
+        Field::select(
+            "from",
+            "From",
+            form.asset_options_with_balances(tradable.clone()).await?,
+        ),
+        Field::select("to", "To", form.asset_options(tradable).into_iter().rev()),
         number("amount", "Points")
             .hint("The points to give. If you give POINT, the points to get."),
     ];
@@ -110,7 +117,7 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
             form.chain
                 .asset_by_symbol(symbol.text())
                 .await
-                .map_err(mistyped)?
+                .map_err(not_found_as_invalid)?
                 .id,
         ) != point
         {
@@ -132,7 +139,11 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
     };
     let units = amount.units(counted.decimals)?;
 
-    let quote = form.chain.price(trade, units).await.map_err(mistyped)?;
+    let quote = form
+        .chain
+        .price(trade, units)
+        .await
+        .map_err(not_found_as_invalid)?;
     let in_points = sides[0]
         .and(sides[1])
         .map(|to| form.visit.names.amount_cell(to.asset, quote));
@@ -148,8 +159,12 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
     )))
 }
 
-pub(super) async fn redeem(form: &mut Dialog<'_>) -> Step {
-    let asset = Field::select("asset", "Points", form.owned(form.points()).await?);
+pub(super) async fn redeem(form: &mut Dialog<'_>) -> FormResult {
+    let asset = Field::select(
+        "asset",
+        "Points",
+        form.asset_options_with_balances(form.points()).await?,
+    );
     let fields = [asset, number("amount", "Amount"), reference()];
     let [asset, amount, reference] =
         form.ask("Redeem", "Spend points on goods at their merchant.", fields)?;
@@ -168,10 +183,14 @@ pub(super) async fn redeem(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn withdraw(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn withdraw(form: &mut Dialog<'_>) -> FormResult {
     let code =
         "The code that the gateway gave you for this withdrawal. Each withdrawal needs a new one.";
-    let gateway = Field::select("gateway", "Gateway", form.members(Some(Role::Gateway)));
+    let gateway = Field::select(
+        "gateway",
+        "Gateway",
+        form.member_options(Some(Role::Gateway)),
+    );
     let fields = [
         gateway,
         number("amount", "Amount in POINT"),
@@ -196,13 +215,13 @@ pub(super) async fn withdraw(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn link_membership(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn link_membership(form: &mut Dialog<'_>) -> FormResult {
     let about = "First give your address to the merchant, who offers you the link. Then the points under your member \
                  number, and all later ones, come to this wallet.";
     let fields = [Field::select(
         "asset",
         "Merchant",
-        form.assets(form.points()),
+        form.asset_options(form.points()),
     )];
     let [asset] = form.ask("Link a membership", about, fields)?;
 
@@ -214,13 +233,13 @@ pub(super) async fn link_membership(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn award(form: &mut Dialog<'_>) -> Step {
-    let program = own_points(form).await?;
+pub(super) async fn award(form: &mut Dialog<'_>) -> FormResult {
+    let program = selected_program(form).await?;
     let customer = text("customer", "Customer").hint("A member number, or a wallet's address.");
     let fields = [
         customer,
         number("amount", "Points"),
-        receipt("Receipt number"),
+        receipt_field("Receipt number"),
     ];
     let [customer, amount, reference] = form.ask("Award points", "", fields)?;
 
@@ -229,10 +248,10 @@ pub(super) async fn award(form: &mut Dialog<'_>) -> Step {
     let customer =
         match customer.text().to_lowercase().starts_with("wmall") || customer.text().len() >= 50 {
             true => Customer::Account(customer.get()?),
-            false => Customer::Member(member(form, &program, customer)?),
+            false => Customer::Member(member_id(form, &program, customer)?),
         };
 
-    record(
+    record_entry(
         program.merchant,
         reference,
         Change::Award {
@@ -242,17 +261,17 @@ pub(super) async fn award(form: &mut Dialog<'_>) -> Step {
     )
 }
 
-pub(super) async fn refund(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn refund(form: &mut Dialog<'_>) -> FormResult {
     let Program {
         merchant, decimals, ..
-    } = own_points(form).await?;
+    } = selected_program(form).await?;
     let amount = number("amount", "Points")
         .optional()
         .hint("If empty, all that remain of the sale.");
     let fields = [
         text("sale", "Receipt number of the sale"),
         amount,
-        receipt("Receipt number of the refund"),
+        receipt_field("Receipt number of the refund"),
     ];
     let [sale, amount, reference] =
         form.ask("Refund a sale", "Take back the points of a sale.", fields)?;
@@ -277,11 +296,11 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> Step {
         }));
     }
 
-    record(merchant, reference, Change::Reverse { sale, units })
+    record_entry(merchant, reference, Change::Reverse { sale, units })
 }
 
-pub(super) async fn offer_link(form: &mut Dialog<'_>) -> Step {
-    let program @ Program { merchant, .. } = own_points(form).await?;
+pub(super) async fn offer_link(form: &mut Dialog<'_>) -> FormResult {
+    let program @ Program { merchant, .. } = selected_program(form).await?;
     let about = "The customer then chooses \"Link membership\" in the wallet, and gets the number's points.";
     let fields = [
         text("customer", "Member number"),
@@ -289,7 +308,7 @@ pub(super) async fn offer_link(form: &mut Dialog<'_>) -> Step {
     ];
     let [customer, account] = form.ask("Offer a link", about, fields)?;
 
-    let member = member(form, &program, customer)?;
+    let member = member_id(form, &program, customer)?;
     Ok(Intent::Act(
         points::Act::OfferLink {
             merchant,
@@ -300,8 +319,8 @@ pub(super) async fn offer_link(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
-    let program = own_points(form).await?;
+pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
+    let program = selected_program(form).await?;
     let about = "A CSV or xlsx file of up to 64 MiB with the columns reference, member and amount. Rows that were recorded \
                  before do not count again.";
     let example = "Such as reference=invoice,member=customer,amount=total";
@@ -387,17 +406,17 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
         "Record {} sales and {} refunds of {}",
         totals.awards,
         totals.reversals,
-        form.visit.names.who(&program.merchant)
+        form.visit.names.name_or_address(&program.merchant)
     );
     Ok(Intent::Import(Review {
         summary,
         facts,
-        plan: Plan::Import(Box::new((export, program, secret))),
+        plan: ActionPlan::Import(Box::new((export, program, secret))),
     }))
 }
 
-pub(super) async fn set_rate(form: &mut Dialog<'_>) -> Step {
-    let merchant = merchant(form)?;
+pub(super) async fn set_rate(form: &mut Dialog<'_>) -> FormResult {
+    let merchant = selected_merchant(form)?;
     let fields = [
         number("price", "Price of one point in POINT"),
         number("days", "Valid for days").value(30),
@@ -420,8 +439,8 @@ pub(super) async fn set_rate(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn add_to_deposit(form: &mut Dialog<'_>) -> Step {
-    let merchant = merchant(form)?;
+pub(super) async fn add_to_deposit(form: &mut Dialog<'_>) -> FormResult {
+    let merchant = selected_merchant(form)?;
     let about = "The POINT comes from this wallet's account.";
     let [amount] = form.ask(
         "Add to the deposit",
@@ -440,8 +459,8 @@ pub(super) async fn add_to_deposit(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> Step {
-    let merchant = merchant(form)?;
+pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> FormResult {
+    let merchant = selected_merchant(form)?;
     let about =
         "Only the excess over the requirement can be taken. It goes to the merchant's account.";
     let [amount] = form.ask(
@@ -461,7 +480,7 @@ pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn add_staff(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn add_staff(form: &mut Dialog<'_>) -> FormResult {
     require_own_key(form)?;
     let rights = [
         ("till", "Till: awards, refunds and links"),
@@ -483,7 +502,7 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> Step {
             .chain
             .points(&form.key.account())
             .await
-            .map_err(mistyped)?;
+            .map_err(not_found_as_invalid)?;
         let units = limit.units(program.decimals)?;
         (units, form.visit.names.amount(program.asset, units))
     } else {
@@ -501,7 +520,7 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> FormResult {
     require_own_key(form)?;
     let [account] = form.ask("Remove staff", "", [address("account", "Address")])?;
     Ok(Intent::Act(
@@ -512,8 +531,8 @@ pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn dispute(form: &mut Dialog<'_>) -> Step {
-    let merchant = merchant(form)?;
+pub(super) async fn dispute(form: &mut Dialog<'_>) -> FormResult {
+    let merchant = selected_merchant(form)?;
     let fields = [number("period", "Statement"), text("reason", "Reason")];
     let [period, reason] = form.ask(
         "Dispute a statement",
@@ -531,7 +550,7 @@ pub(super) async fn dispute(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn rule(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn rule(form: &mut Dialog<'_>) -> FormResult {
     form.visit.require(Audience::Governance)?;
     let merchant = form.hidden("merchant")?;
     let about = "Only an arbiter may rule. The refund is at most the statement's fee.";
@@ -555,8 +574,8 @@ pub(super) async fn rule(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> Step {
-    let asset = Field::select("asset", "Points", form.assets(form.points()));
+pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> FormResult {
+    let asset = Field::select("asset", "Points", form.asset_options(form.points()));
     let fields = [
         asset,
         number("amount", "Ceiling in POINT"),
@@ -580,7 +599,7 @@ pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn keep_awards_pending(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn keep_awards_pending(form: &mut Dialog<'_>) -> FormResult {
     require_own_key(form)?;
     let about = "Customers cannot spend new points during your return period, so a refund can always take them back.";
     let [days] = form.ask(

@@ -15,22 +15,22 @@ use wmall_till::{DecimalMark, FileOptions};
 
 use super::fields::{file, file_format, file_options, number, text};
 use crate::cells;
-use crate::error::{Result, invalid, mistyped};
+use crate::error::{Result, invalid, not_found_as_invalid};
 use crate::language::tr;
 use crate::names::point;
 use crate::pages::mall::orders::{charge_facts, find, products};
-use crate::wallet::actions::{Plan, Review};
-use crate::wallet::dialog::{Dialog, Intent, Step};
+use crate::wallet::actions::{ActionPlan, Review};
+use crate::wallet::dialog::{Dialog, FormResult, Intent};
 use crate::wallet::mall::cart;
 use crate::wallet::mall::checkout::Checkout;
-use crate::wallet::mall::import::{Import, as_file};
+use crate::wallet::mall::import::{CatalogueImport, as_file};
 
 /// The value of the payment option "All my points".
 const ALL_POINTS: &str = "*";
-const PUBLIC: &str = "Validators and auditors can read it, and it cannot be deleted.";
+const PUBLIC_TEXT_HINT: &str = "Validators and auditors can read it, and it cannot be deleted.";
 
 fn reason() -> Field {
-    text("reason", "Reason").hint(PUBLIC)
+    text("reason", "Reason").hint(PUBLIC_TEXT_HINT)
 }
 
 fn bucket() -> Field {
@@ -39,15 +39,19 @@ fn bucket() -> Field {
 }
 
 /// Reads lines of `SKU = QUANTITY`.
-pub(super) fn units(text: &str) -> Result<Vec<Units>> {
+pub(super) fn parse_quantities(text: &str) -> Result<Vec<Units>> {
     text.lines()
         .filter(|line| !line.trim().is_empty())
         .map(|line| line.parse().map_err(invalid))
         .collect()
 }
 
-fn goods(text: &str) -> Result<Vec<Units>> {
-    let all = Vec::from_iter(units(text)?.into_iter().filter(|units| units.quantity > 0));
+fn parse_returned_goods(text: &str) -> Result<Vec<Units>> {
+    let all = Vec::from_iter(
+        parse_quantities(text)?
+            .into_iter()
+            .filter(|units| units.quantity > 0),
+    );
     // The ledger would treat an empty list as a return of everything.
     if all.is_empty() {
         Err(invalid("name at least one unit to return"))
@@ -56,11 +60,15 @@ fn goods(text: &str) -> Result<Vec<Units>> {
     }
 }
 
-async fn order(form: &mut Dialog<'_>) -> Result<OrderDetails> {
+async fn load_order(form: &mut Dialog<'_>) -> Result<OrderDetails> {
     find(form.visit, form.hidden("order")?).await
 }
 
-async fn update(form: &mut Dialog<'_>, details: &OrderDetails, step: mall::Step) -> Step {
+async fn update_order(
+    form: &mut Dialog<'_>,
+    details: &OrderDetails,
+    step: mall::Step,
+) -> FormResult {
     let order = &details.order;
     let returning = form.visit.site.chain.pending_refund(details).await?;
     form.facts.extend(
@@ -82,7 +90,7 @@ async fn update(form: &mut Dialog<'_>, details: &OrderDetails, step: mall::Step)
     ))
 }
 
-pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let shop = form.chain.shop(&merchant).await?;
     let names = &form.visit.names;
@@ -125,7 +133,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     });
     let option = |(asset, units)| {
         (
-            names.key(asset),
+            names.symbol_or_id(asset),
             tr!(
                 "Up to {}, and the rest in POINT",
                 names.amount(asset, units)
@@ -187,7 +195,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
         .chain
         .checkout(buyer, shop, choices)
         .await
-        .map_err(mistyped)?;
+        .map_err(not_found_as_invalid)?;
 
     form.facts
         .extend(order.charges.iter().flat_map(charge_facts));
@@ -224,19 +232,19 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
 }
 
 /// Serves the form of an order step that needs no input.
-async fn confirm(
+async fn confirm_step(
     form: &mut Dialog<'_>,
     step: mall::Step,
     title: &'static str,
     about: &'static str,
-) -> Step {
-    let order = order(form).await?;
+) -> FormResult {
+    let order = load_order(form).await?;
     let [] = form.ask(title, about, [])?;
-    update(form, &order, step).await
+    update_order(form, &order, step).await
 }
 
-pub(super) async fn accept_order(form: &mut Dialog<'_>) -> Step {
-    confirm(
+pub(super) async fn accept_order(form: &mut Dialog<'_>) -> FormResult {
+    confirm_step(
         form,
         mall::Step::Accept,
         "Accept the order",
@@ -245,15 +253,17 @@ pub(super) async fn accept_order(form: &mut Dialog<'_>) -> Step {
     .await
 }
 
-pub(super) async fn ship_order(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
+pub(super) async fn ship_order(form: &mut Dialog<'_>) -> FormResult {
+    let order = load_order(form).await?;
     let [tracking] = form.ask(
         "Ship the order",
         "",
-        [text("tracking", "Tracking number").optional().hint(PUBLIC)],
+        [text("tracking", "Tracking number")
+            .optional()
+            .hint(PUBLIC_TEXT_HINT)],
     )?;
 
-    update(
+    update_order(
         form,
         &order,
         mall::Step::Ship {
@@ -263,15 +273,15 @@ pub(super) async fn ship_order(form: &mut Dialog<'_>) -> Step {
     .await
 }
 
-pub(super) async fn reject_order(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
+pub(super) async fn reject_order(form: &mut Dialog<'_>) -> FormResult {
+    let order = load_order(form).await?;
     let [reason] = form.ask(
         "Reject the order",
         "The buyer is refunded.",
         [reason().optional()],
     )?;
 
-    update(
+    update_order(
         form,
         &order,
         mall::Step::Reject {
@@ -281,13 +291,13 @@ pub(super) async fn reject_order(form: &mut Dialog<'_>) -> Step {
     .await
 }
 
-pub(super) async fn withdraw_order(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn withdraw_order(form: &mut Dialog<'_>) -> FormResult {
     let about = "The order is cancelled, and you are refunded.";
-    confirm(form, mall::Step::Cancel, "Withdraw the order", about).await
+    confirm_step(form, mall::Step::Cancel, "Withdraw the order", about).await
 }
 
-pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> Step {
-    confirm(
+pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> FormResult {
+    confirm_step(
         form,
         mall::Step::Receive,
         "Confirm receipt",
@@ -296,16 +306,16 @@ pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> Step {
     .await
 }
 
-pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn return_goods(form: &mut Dialog<'_>) -> FormResult {
     /// The largest quantity up to which a drop-down list offers every value.
-    const LISTED: u32 = 50;
-    static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
+    const MAX_LISTED_QUANTITY: u32 = 50;
+    static FIELD_NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
         (0..mall::MAX_LINES)
             .map(|at| format!("line_{at}"))
             .collect()
     });
 
-    let order = order(form).await?;
+    let order = load_order(form).await?;
     let products = products(form.visit, &order.lines).await?;
 
     let mut choices = Vec::new();
@@ -313,7 +323,7 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
         .lines
         .iter()
         .zip(products)
-        .zip(&*NAMES)
+        .zip(&*FIELD_NAMES)
         .filter(|((line, _), _)| line.kept() > 0)
     {
         let option = |units| {
@@ -322,7 +332,7 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
                 tr!("Return {} × {}", units, name),
             )
         };
-        let options = (1..line.kept().min(LISTED))
+        let options = (1..line.kept().min(MAX_LISTED_QUANTITY))
             .chain([line.kept()])
             .map(option);
         choices.push(
@@ -336,7 +346,11 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
         );
     }
 
-    let kind = if order.lines.iter().any(|line| line.kept() > LISTED) {
+    let kind = if order
+        .lines
+        .iter()
+        .any(|line| line.kept() > MAX_LISTED_QUANTITY)
+    {
         "textarea"
     } else {
         "hidden"
@@ -350,10 +364,10 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
         [other, reason().optional()],
     )?;
 
-    let lines = goods(
+    let lines = parse_returned_goods(
         &Vec::from_iter(choices.iter().chain([&other]).map(|choice| choice.text())).join("\n"),
     )?;
-    update(
+    update_order(
         form,
         &order,
         mall::Step::Return {
@@ -364,18 +378,18 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
     .await
 }
 
-pub(super) async fn release_payment(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn release_payment(form: &mut Dialog<'_>) -> FormResult {
     let about =
         "The shop is paid, and you can then rate the products. You give up any return or dispute.";
-    confirm(form, mall::Step::Close, "Release the payment", about).await
+    confirm_step(form, mall::Step::Close, "Release the payment", about).await
 }
 
-pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
+pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> FormResult {
+    let order = load_order(form).await?;
     let about = "An arbiter decides. Without a ruling in time, the dispute lapses.";
     let [reason] = form.ask("Dispute the order", about, [reason()])?;
 
-    update(
+    update_order(
         form,
         &order,
         mall::Step::Dispute {
@@ -385,8 +399,8 @@ pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> Step {
     .await
 }
 
-pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
+pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> FormResult {
+    let order = load_order(form).await?;
     let refund =
         number("refund", "Refund in POINT").hint("Include the price of a disputed return.");
     let penalty = number("penalty", "Penalty from the stake in POINT").value(0);
@@ -396,7 +410,7 @@ pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> Step {
         [refund, penalty, reason()],
     )?;
 
-    update(
+    update_order(
         form,
         &order,
         mall::Step::Rule {
@@ -408,8 +422,8 @@ pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> Step {
     .await
 }
 
-pub(super) async fn rate_product(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
+pub(super) async fn rate_product(form: &mut Dialog<'_>) -> FormResult {
+    let order = load_order(form).await?;
     let unrated = order
         .lines
         .iter()
@@ -425,7 +439,7 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> Step {
         [sku, stars],
     )?;
 
-    update(
+    update_order(
         form,
         &order,
         mall::Step::Rate {
@@ -436,7 +450,7 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> Step {
     .await
 }
 
-pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn open_shop(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.key.account();
     let shop: Option<Shop> = form.visit.mall(Query::Shop(merchant)).await?;
     let current =
@@ -467,7 +481,7 @@ pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
             form.chain
                 .points(&merchant)
                 .await
-                .map_err(mistyped)?
+                .map_err(not_found_as_invalid)?
                 .decimals,
         )?,
     };
@@ -505,11 +519,11 @@ pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn change_terms(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn change_terms(form: &mut Dialog<'_>) -> FormResult {
     open_shop(form).await
 }
 
-pub(super) async fn close_shop(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn close_shop(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Close the shop",
         "It takes no new orders. Open orders continue.",
@@ -518,7 +532,7 @@ pub(super) async fn close_shop(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Act(Act::Close.body()))
 }
 
-pub(super) async fn withdraw_stake(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn withdraw_stake(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Withdraw the stake",
         "The shop must have no open orders.",
@@ -527,7 +541,7 @@ pub(super) async fn withdraw_stake(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Act(Act::Unstake.body()))
 }
 
-pub(super) async fn list_product(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn list_product(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let sku = form.field(text("sku", "SKU"));
     let fields = [
@@ -559,7 +573,7 @@ pub(super) async fn list_product(form: &mut Dialog<'_>) -> Step {
     ))?;
     let mut options = FileOptions::default();
     options.decimal = Some(DecimalMark::Point);
-    let (import, summary, facts) = Import::prepare(
+    let (import, summary, facts) = CatalogueImport::prepare(
         form.visit,
         &merchant,
         file,
@@ -572,11 +586,11 @@ pub(super) async fn list_product(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Import(Review {
         summary,
         facts,
-        plan: Plan::Catalogue(import.into()),
+        plan: ActionPlan::Catalogue(import.into()),
     }))
 }
 
-pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let about = "A CSV or xlsx file with the columns sku, name, price and stock, and one row per variant. Products that it \
                  does not name stay listed.";
@@ -590,7 +604,7 @@ pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> Step {
 
     let columns = columns.optional()?.unwrap_or_default();
     let options = file_options(format)?;
-    let (import, summary, facts) = Import::prepare(
+    let (import, summary, facts) = CatalogueImport::prepare(
         form.visit,
         &merchant,
         catalogue.file(),
@@ -603,11 +617,11 @@ pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Import(Review {
         summary,
         facts,
-        plan: Plan::Catalogue(import.into()),
+        plan: ActionPlan::Catalogue(import.into()),
     }))
 }
 
-pub(super) async fn change_stock(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn change_stock(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let changes = [
         ("add", "Add"),
@@ -638,7 +652,7 @@ pub(super) async fn change_stock(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn delist(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn delist(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let [sku] = form.ask(
         "Delist a variant",
@@ -655,7 +669,7 @@ pub(super) async fn delist(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn bid(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn bid(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let keyword = text("keyword", "Keyword")
         .optional()
@@ -681,7 +695,7 @@ pub(super) async fn bid(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-pub(super) async fn buy_report(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn buy_report(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let until_ms = form.hidden("report")?;
     let [] = form.ask("Buy a market report", "", [])?;
@@ -704,8 +718,12 @@ pub(super) async fn buy_report(form: &mut Dialog<'_>) -> Step {
     ))
 }
 
-async fn refund(form: &mut Dialog<'_>, title: &'static str, step: fn(bool) -> mall::Step) -> Step {
-    let order = order(form).await?;
+async fn refund(
+    form: &mut Dialog<'_>,
+    title: &'static str,
+    step: fn(bool) -> mall::Step,
+) -> FormResult {
+    let order = load_order(form).await?;
     let options = [
         ("true", "Put them back in stock"),
         ("false", "They cannot be sold again"),
@@ -716,25 +734,25 @@ async fn refund(form: &mut Dialog<'_>, title: &'static str, step: fn(bool) -> ma
         [Field::select("restock", "Returned goods", options)],
     )?;
 
-    update(form, &order, step(restock.get()?)).await
+    update_order(form, &order, step(restock.get()?)).await
 }
 
-pub(super) async fn refund_return(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn refund_return(form: &mut Dialog<'_>) -> FormResult {
     refund(form, "Refund the return", |restock| mall::Step::Refund {
         restock,
     })
     .await
 }
 
-pub(super) async fn refund_order(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn refund_order(form: &mut Dialog<'_>) -> FormResult {
     refund(form, "Refund the whole order", |restock| {
         mall::Step::RefundAll { restock }
     })
     .await
 }
 
-pub(super) async fn keep_goods(form: &mut Dialog<'_>) -> Step {
-    confirm(
+pub(super) async fn keep_goods(form: &mut Dialog<'_>) -> FormResult {
+    confirm_step(
         form,
         mall::Step::WithdrawReturn,
         "Keep the goods",

@@ -13,10 +13,10 @@ mod selling;
 
 use futures_util::FutureExt;
 
-use super::dialog::{Dialog, Step};
+use super::dialog::{Dialog, FormResult};
 use crate::error::not_found;
 
-pub(super) async fn run(name: &str, dialog: &mut Dialog<'_>) -> Step {
+pub(super) async fn run(name: &str, dialog: &mut Dialog<'_>) -> FormResult {
     macro_rules! routes {
         ($($domain:ident: $($form:ident)*;)*) => {
             match name {

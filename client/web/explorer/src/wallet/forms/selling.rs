@@ -11,21 +11,21 @@ use wmall_pages::Field;
 use wmall_till::{Moment, parse_discount};
 
 use super::fields::{number, reference, text};
-use super::mall::units;
+use super::mall::parse_quantities;
 use crate::error::{Result, invalid};
 use crate::language::verbatim;
-use crate::wallet::dialog::{Dialog, Input, Intent, Step};
+use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
 
-fn act(act: Act) -> Step {
+fn act(act: Act) -> FormResult {
     Ok(Intent::Act(act.body()))
 }
 
-async fn current(form: &mut Dialog<'_>) -> Result<(AccountId, Policy)> {
+async fn load_policy(form: &mut Dialog<'_>) -> Result<(AccountId, Policy)> {
     let merchant = form.hidden("merchant")?;
     Ok((merchant, form.chain.shop_policy(&merchant).await?))
 }
 
-fn location(name: &'static str, label: &'static str, policy: &Policy) -> Field {
+fn location_field(name: &'static str, label: &'static str, policy: &Policy) -> Field {
     let named = policy
         .locations
         .iter()
@@ -40,7 +40,7 @@ fn location(name: &'static str, label: &'static str, policy: &Policy) -> Field {
     .optional()
 }
 
-fn dates() -> [Field; 2] {
+fn date_fields() -> [Field; 2] {
     let hint = "Such as 2027-11-11 in UTC, or 2027-11-11 20:00+08:00 in Beijing.";
     [
         text("from", "First day").optional().hint(hint),
@@ -52,8 +52,8 @@ fn start_ms(from: Input<'_>) -> Result<u64> {
     Ok(from.optional::<Moment>()?.map_or(0, |from| from.start_ms))
 }
 
-pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> Step {
-    let (merchant, mut policy) = current(form).await?;
+pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> FormResult {
+    let (merchant, mut policy) = load_policy(form).await?;
     let fields = [
         text("name", "Name"),
         Field::select(
@@ -63,7 +63,7 @@ pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> Step {
         ),
         number("fee", "Delivery fee in POINT").value(0),
         number("free_from", "Free from").optional(),
-        location("location", "Location", &policy),
+        location_field("location", "Location", &policy),
     ];
     let about = "It replaces a method with the same name. The first method is the default.";
     let [name, is_pickup, fee, free_from, location] =
@@ -79,8 +79,8 @@ pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> Step {
     act(Act::SetPolicy { merchant, policy })
 }
 
-pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> Step {
-    let (merchant, mut policy) = current(form).await?;
+pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> FormResult {
+    let (merchant, mut policy) = load_policy(form).await?;
     let name = Field::select(
         "name",
         "Delivery",
@@ -99,8 +99,8 @@ pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> Step {
     act(Act::SetPolicy { merchant, policy })
 }
 
-pub(super) async fn set_locations(form: &mut Dialog<'_>) -> Step {
-    let (merchant, mut policy) = current(form).await?;
+pub(super) async fn set_locations(form: &mut Dialog<'_>) -> FormResult {
+    let (merchant, mut policy) = load_policy(form).await?;
     let names = Field::new("textarea", "locations", "Locations")
         .optional()
         .value(policy.locations.join("\n"));
@@ -120,8 +120,8 @@ pub(super) async fn set_locations(form: &mut Dialog<'_>) -> Step {
     act(Act::SetPolicy { merchant, policy })
 }
 
-pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> Step {
-    let (merchant, mut policy) = current(form).await?;
+pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> FormResult {
+    let (merchant, mut policy) = load_policy(form).await?;
     let none = Verification {
         purpose: PurposeId {
             owner: merchant,
@@ -162,7 +162,7 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> Step {
     act(Act::SetPolicy { merchant, policy })
 }
 
-pub(super) async fn mark_service(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn mark_service(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let kind = Field::select(
         "is_service",
@@ -178,9 +178,9 @@ pub(super) async fn mark_service(form: &mut Dialog<'_>) -> Step {
     })
 }
 
-pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
-    let [from, until] = dates();
+    let [from, until] = date_fields();
     let fields = [
         text("sku", "SKU"),
         number("price", "Price in POINT").optional(),
@@ -210,9 +210,9 @@ pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> Step {
     })
 }
 
-pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
-    let [from, until] = dates();
+    let [from, until] = date_fields();
     let fields = [
         text("code", "Coupon"),
         text("discount", "Discount").hint("A percentage such as 10%, or an amount of POINT."),
@@ -240,7 +240,7 @@ pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> Step {
     act(Act::SetCoupon { merchant, coupon })
 }
 
-pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let [code] = form.ask(
         "End coupon",
@@ -254,8 +254,8 @@ pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> Step {
     })
 }
 
-pub(super) async fn record_stock(form: &mut Dialog<'_>) -> Step {
-    let (merchant, policy) = current(form).await?;
+pub(super) async fn record_stock(form: &mut Dialog<'_>) -> FormResult {
+    let (merchant, policy) = load_policy(form).await?;
     let kinds = [
         ("receipt", "Goods received"),
         ("count", "Stock count"),
@@ -264,8 +264,8 @@ pub(super) async fn record_stock(form: &mut Dialog<'_>) -> Step {
     ];
     let fields = [
         Field::select("movement", "Change", kinds),
-        location("location", "Location", &policy),
-        location("to", "Destination of a move", &policy),
+        location_field("location", "Location", &policy),
+        location_field("to", "Destination of a move", &policy),
         Field::new("textarea", "goods", "Goods").hint("One per line, as SKU = QUANTITY."),
         reference(),
     ];
@@ -284,12 +284,12 @@ pub(super) async fn record_stock(form: &mut Dialog<'_>) -> Step {
         merchant,
         location: location.text().into(),
         movement,
-        lines: units(goods.text())?,
+        lines: parse_quantities(goods.text())?,
         reference: reference.or_new_reference(),
     })
 }
 
-pub(super) async fn block_customer(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn block_customer(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let buyer = form.hidden("buyer")?;
     let is_blocked = form.hidden("is_blocked")?;
@@ -310,12 +310,15 @@ pub(super) async fn block_customer(form: &mut Dialog<'_>) -> Step {
     })
 }
 
-pub(super) async fn share_sales(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn share_sales(form: &mut Dialog<'_>) -> FormResult {
     let all: Vec<DataProvider> = form.visit.mall(Query::Providers).await?;
     let names = &form.visit.names;
-    let providers = all
-        .iter()
-        .map(|one| (one.account.address(), verbatim(&names.who(&one.account))));
+    let providers = all.iter().map(|one| {
+        (
+            one.account.address(),
+            verbatim(&names.name_or_address(&one.account)),
+        )
+    });
     let options = [(String::new(), "Nobody".into())]
         .into_iter()
         .chain(providers);
@@ -331,7 +334,7 @@ pub(super) async fn share_sales(form: &mut Dialog<'_>) -> Step {
     })
 }
 
-pub(super) async fn set_report_prices(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn set_report_prices(form: &mut Dialog<'_>) -> FormResult {
     let fields = [
         number("market", "Total"),
         number("category", "By category"),
@@ -350,7 +353,7 @@ pub(super) async fn set_report_prices(form: &mut Dialog<'_>) -> Step {
     }))
 }
 
-pub(super) async fn buy_provider_report(form: &mut Dialog<'_>) -> Step {
+pub(super) async fn buy_provider_report(form: &mut Dialog<'_>) -> FormResult {
     let member = form.hidden("member")?;
     let provider = form.hidden("provider")?;
     let until_ms = form.hidden("report")?;

@@ -5,7 +5,7 @@ use wmall_pages::{Block, Document, Form};
 
 use crate::error::{Result, invalid};
 use crate::language::tr;
-use crate::pages::mall::frame::start;
+use crate::pages::mall::frame::buyer_page;
 use crate::pages::mall::orders::find;
 use crate::site::Visit;
 
@@ -75,5 +75,5 @@ pub(crate) async fn page(
         "back_to_order",
         format!("/orders/{id}"),
     )]));
-    Ok(start(visit, tr!("Address of order {}", id)).section("", blocks))
+    Ok(buyer_page(visit, tr!("Address of order {}", id)).section("", blocks))
 }

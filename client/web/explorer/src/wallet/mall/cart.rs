@@ -31,7 +31,7 @@ pub(crate) struct Line {
 
 /// An order that was sent, and whose outcome the cart does not reflect yet.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Sent {
+pub(crate) struct SentOrder {
     pub(crate) lines: Vec<Line>,
     /// The time after which the order's transaction can no longer execute.
     pub(crate) until_ms: u64,
@@ -42,19 +42,19 @@ pub(crate) struct Cart {
     pub(crate) lines: Vec<Line>,
     /// Product ids.
     pub(crate) wishes: Vec<u32>,
-    pub(crate) sent: Vec<Sent>,
+    pub(crate) sent: Vec<SentOrder>,
 }
 
 impl Cart {
     /// Forgets a sent order. If it was placed, its units leave the cart.
     pub(crate) fn conclude(&mut self, ordered: &[Line], is_placed: bool) {
-        let known = self.sent.len();
+        let sent_before = self.sent.len();
         self.sent
             .retain(|sent| reference(&sent.lines) != reference(ordered));
 
         for other in ordered
             .iter()
-            .filter(|_| is_placed && self.sent.len() < known)
+            .filter(|_| is_placed && self.sent.len() < sent_before)
         {
             if let Some(line) = self.lines.iter_mut().find(|line| line.nonce == other.nonce) {
                 // Units added since the order was sent need a new nonce, so that their order gets a
@@ -95,10 +95,10 @@ pub(crate) fn reference(lines: &[Line]) -> String {
 pub(crate) struct Carts {
     directory: PathBuf,
     chain: Hex,
-    changing: Mutex<()>,
+    write_lock: Mutex<()>,
 }
 
-fn failed(file: &Path, why: io::Error) -> PageError {
+fn file_error(file: &Path, why: io::Error) -> PageError {
     let hint =
         "Free some space, or correct the file's permissions. Deleting the file empties the cart.";
     unavailable("local", tr!("cannot use {}: {}", file.display(), why)).hint(hint)
@@ -109,7 +109,7 @@ impl Carts {
         Self {
             directory,
             chain,
-            changing: Mutex::new(()),
+            write_lock: Mutex::new(()),
         }
     }
 
@@ -127,7 +127,7 @@ impl Carts {
             Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Cart::default()),
             read => read
                 .and_then(|text| Ok(serde_json::from_str(&text)?))
-                .map_err(|why| failed(&file, why)),
+                .map_err(|why| file_error(&file, why)),
         }
     }
 
@@ -137,7 +137,10 @@ impl Carts {
         account: &AccountId,
         change: impl FnOnce(&mut Cart) -> Result<()>,
     ) -> Result<()> {
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = self
+            .write_lock
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let mut cart = self.load(account)?;
         let file = self.file(account);
         change(&mut cart)?;
@@ -148,7 +151,7 @@ impl Carts {
             out.file().write_all(&serde_json::to_vec(&cart)?)?;
             out.publish()
         });
-        saved.map_err(|why| failed(&file, why))
+        saved.map_err(|why| file_error(&file, why))
     }
 
     pub(crate) fn conclude(
@@ -165,7 +168,7 @@ impl Carts {
 
     /// Returns a cart, after asking the chain for the outcome of its sent orders.
     pub(crate) async fn current(&self, chain: &ChainClient, account: &AccountId) -> Result<Cart> {
-        for Sent { lines, until_ms } in self.load(account)?.sent {
+        for SentOrder { lines, until_ms } in self.load(account)?.sent {
             let has_expired = until_ms < now_ms();
             let is_placed = chain
                 .reference(account, &reference(&lines))
@@ -184,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_placed_order_leaves_the_cart_once_and_later_additions_stay() {
+    fn placed_order_removes_only_its_units_once() {
         let line = |quantity| Line {
             merchant: AccountId([1; 32]),
             sku: "mug".into(),
@@ -195,7 +198,7 @@ mod tests {
             nonce: "n".into(),
         };
         let ordered = vec![line(2)];
-        let sent = vec![Sent {
+        let sent = vec![SentOrder {
             lines: ordered.clone(),
             until_ms: 0,
         }];

@@ -11,14 +11,18 @@ use crate::cells::{self, badge, count, point, words};
 use crate::error::{Result, invalid, not_found};
 use crate::http::{Params, Reply};
 use crate::language::{tr, verbatim};
-use crate::pages::mall::frame::{product, start};
+use crate::pages::mall::frame::{buyer_page, product};
 use crate::pages::mall::storefront::{cards, offer};
-use crate::sign_in::secret;
+use crate::sign_in::random_token;
 use crate::site::Visit;
 
 const MAX_WISHES: usize = 100;
 
-async fn of_shop(visit: &Visit<'_>, merchant: AccountId, lines: &[Line]) -> Result<[Block; 3]> {
+async fn shop_section(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    lines: &[Line],
+) -> Result<[Block; 3]> {
     let skus = Vec::from_iter(lines.iter().map(|line| line.sku.clone()));
     let pricing = visit.site.chain.pricing(merchant, skus.clone()).await?;
     let mut variants: Vec<Option<OfferedVariant>> =
@@ -85,7 +89,7 @@ pub(crate) async fn page(
         wishes,
         sent,
     } = carts.current(&visit.site.chain, account).await?;
-    let mut page = start(visit, "Cart and wish list");
+    let mut page = buyer_page(visit, "Cart and wish list");
     if !sent.is_empty() {
         let notice = "An order is not confirmed yet. Its goods leave the cart once it is.";
         page = page.section("", [Block::Notice(notice.into())]);
@@ -99,8 +103,8 @@ pub(crate) async fn page(
                 .cloned(),
         );
         page = page.section(
-            &verbatim(&visit.names.who(&merchant)),
-            of_shop(visit, merchant, &own).await?,
+            &verbatim(&visit.names.name_or_address(&merchant)),
+            shop_section(visit, merchant, &own).await?,
         );
     }
 
@@ -157,7 +161,7 @@ async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Resu
         .flatten()
         .filter(|referrer| referrer != account);
     let name = product.details.name;
-    let nonce = format!("{:.16}", secret());
+    let nonce = format!("{:.16}", random_token());
     Ok(Line {
         merchant: product.merchant,
         sku,

@@ -7,7 +7,7 @@ use wmall_client::SealedAddress;
 use wmall_ledger::AccountId;
 use wmall_runtime::clock::now_ms;
 
-use super::cart::{Carts, Line, Sent};
+use super::cart::{Carts, Line, SentOrder};
 use crate::error::{Result, invalid};
 use crate::site::Site;
 
@@ -32,7 +32,7 @@ impl Checkout {
                 let hint = "Nothing was sent. Check your orders, and open the cart again in a few minutes.";
                 return Err(invalid("an earlier order at this shop is not confirmed yet").hint(hint));
             }
-            cart.sent.push(Sent { lines: self.lines.clone(), until_ms: now_ms() + MAX_DOUBT_MS });
+            cart.sent.push(SentOrder { lines: self.lines.clone(), until_ms: now_ms() + MAX_DOUBT_MS });
             Ok(())
         })?;
 

@@ -10,14 +10,14 @@ use wmall_till::{
 };
 
 use crate::cells::{self, count};
-use crate::error::{Result, invalid, invalid_file, mistyped, unavailable};
+use crate::error::{Result, invalid, invalid_file, not_found_as_invalid, unavailable};
 use crate::language::tr;
 use crate::site::{Site, Visit};
 
 type Facts = Vec<(&'static str, Cell)>;
 
 /// A checked catalogue that waits for its confirmation.
-pub(crate) struct Import {
+pub(crate) struct CatalogueImport {
     catalogue: Catalogue,
     merchant: AccountId,
     bucket: Option<BucketName>,
@@ -67,7 +67,7 @@ pub(crate) fn as_file(fields: &[(&str, &str)]) -> Result<Bytes> {
         .map_err(|why| unavailable("internal", why))
 }
 
-impl Import {
+impl CatalogueImport {
     /// Parses and checks a catalogue file. Returns the import, with the summary and the facts for
     /// its review.
     pub(crate) async fn prepare(
@@ -83,7 +83,7 @@ impl Import {
             .chain
             .shop(merchant)
             .await
-            .map_err(mistyped)?
+            .map_err(not_found_as_invalid)?
             .merchant;
 
         let read =
@@ -110,7 +110,7 @@ impl Import {
             } else {
                 tr!("variants")
             },
-            visit.names.who(&merchant)
+            visit.names.name_or_address(&merchant)
         );
 
         let fees = visit.site.chain.parameters().await?.fees;

@@ -12,7 +12,7 @@ use crate::cells::{self, badge, words};
 use crate::error::{Result, invalid, unavailable};
 use crate::http::{Params, Reply, Request};
 use crate::language::{tr, verbatim};
-use crate::pages::mall::frame::start;
+use crate::pages::mall::frame::buyer_page;
 use crate::pages::mall::orders::{find, notices};
 use crate::site::Visit;
 
@@ -51,7 +51,7 @@ impl Inbox<'_> {
         if !letter.is_verified {
             sender = words(tr!(
                 "{} (sender not verified)",
-                self.visit.names.who(&letter.from)
+                self.visit.names.name_or_address(&letter.from)
             ));
         }
 
@@ -125,7 +125,7 @@ impl Inbox<'_> {
             [
                 Block::Links(shops.collect()),
                 self.query
-                    .filter(PATH, [Field::new("text", "with", "Address")], "Write"),
+                    .filter_form(PATH, [Field::new("text", "with", "Address")], "Write"),
                 Block::table(("contacts", ""), ["account", "state"], rows),
             ],
         ))
@@ -166,7 +166,7 @@ impl Inbox<'_> {
         let title = match self.thread {
             None => {
                 return self
-                    .overview(start(self.visit, "Messages").section("", head))
+                    .overview(buyer_page(self.visit, "Messages").section("", head))
                     .await;
             }
             Some(Thread::With(other)) => {
@@ -183,7 +183,7 @@ impl Inbox<'_> {
                         "Save",
                     ),
                 );
-                self.visit.names.who(&other)
+                self.visit.names.name_or_address(&other)
             }
             Some(Thread::Order(id)) => tr!("Order {}", id),
         };
@@ -206,7 +206,7 @@ impl Inbox<'_> {
             head.push(self.form(field, "Disclose the thread"));
         }
 
-        Ok(start(self.visit, tr!("Messages: {}", title)).section("", head))
+        Ok(buyer_page(self.visit, tr!("Messages: {}", title)).section("", head))
     }
 }
 
@@ -216,7 +216,7 @@ pub(crate) async fn respond(
     secret: Option<&AddressSecret>,
     request: &Request,
 ) -> Result<Reply> {
-    let off = || {
+    let no_mailbox = || {
         unavailable("no_mailbox", "this wallet has no mailbox")
             .hint("Open it with --mailbox and the explorer's URL.")
     };
@@ -244,7 +244,7 @@ pub(crate) async fn respond(
     let mailbox = visit
         .site
         .mailbox(key)
-        .ok_or_else(off)?
+        .ok_or_else(no_mailbox)?
         .for_shop(owner, secret);
     let inbox = Inbox {
         visit,
