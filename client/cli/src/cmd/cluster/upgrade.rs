@@ -419,6 +419,8 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
     if consent::should_proceed(consent, store, &operation, &what).await? {
         store.operate(operation).await?;
         line(&format!("the cluster is at feature level {level}"))?;
+    } else {
+        context.confirm(format!("dry run: {what}"));
     }
     Ok(())
 }
