@@ -2,6 +2,8 @@
 //! backfill. Each response carries cluster map updates, the unresponsive nodes, the commit feed, and the
 //! disks that need backfill.
 
+mod reconcile;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -43,8 +45,6 @@ const DENIED_RETRY: Duration = Duration::from_secs(5);
 /// Minimum interval between saves of the cluster map. The map changes often during backfill, and a slightly
 /// stale copy is good enough.
 const SAVE_MAP_INTERVAL: Duration = Duration::from_secs(3);
-/// Maximum number of pieces per `CheckCommitted` request.
-const CHECK_PAGE: usize = 1024;
 /// Pause after a page of a reconciliation scan, as a multiple of the time that the page took. The
 /// scan does not pause while repairs wait for it.
 const SCAN_PAUSE_FACTOR: u32 = 4;
@@ -512,67 +512,6 @@ impl HeartbeatLoop {
 
         self.feed_position = position;
         self.feed_epoch = epoch;
-    }
-
-    /// Reconciles the next page of the current scan with the metadata nodes. Returns true if the scan is not
-    /// finished. Heartbeats continue between pages.
-    async fn reconcile_next_page(&mut self) -> Result<bool, RpcError> {
-        let Some(walk) = &mut self.scan else {
-            return Ok(false);
-        };
-        let Some(disk) = self.disks.get(walk.disk) else {
-            let was_full = walk.is_full;
-            self.scan = None;
-            if was_full {
-                for disk in self.disks.iter() {
-                    disk.apply_feed(Vec::new(), Some((self.feed_position, self.feed_epoch)));
-                    disk.set_reconciling(false);
-                }
-            }
-            return Ok(false);
-        };
-
-        let ReconcileScan {
-            is_full: all,
-            after,
-            ..
-        } = *walk;
-        let store = disk.clone();
-        let scanning = wmall_tasks::blocking(move || match all {
-            true => store
-                .pieces(after.as_ref(), CHECK_PAGE)
-                .map(|page| (page.clone(), page.last().copied())),
-            false => store.staged(after, CHECK_PAGE),
-        });
-        // An index read error has already marked the disk as failed. Continue with the next disk.
-        let (page, next) = scanning
-            .await
-            .map_err(RpcError::internal)?
-            .unwrap_or_default();
-
-        if !page.is_empty() {
-            let Some(id) = disk.id() else {
-                return Ok(false);
-            };
-            let ask = MetadataRequest::CheckCommitted {
-                disk: id,
-                chunks: page.clone(),
-            };
-            let Response::PiecesKnown(mut known) = self.metadata.call(&ask.into()).await? else {
-                return Err(RpcError::internal(
-                    "unexpected response to a commit status request",
-                ));
-            };
-
-            known.fenced_before_ms =
-                bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
-            disk.reconcile(page, known);
-        }
-
-        // Advance only now, so that a page whose request failed is retried.
-        walk.after = next;
-        walk.disk += usize::from(next.is_none());
-        Ok(true)
     }
 
     /// Reports corrupt and missing pieces, which become repair tickets. Also reports the loss of unidentified

@@ -4,6 +4,7 @@
 //! A restored cluster starts a new incarnation: no data is deleted until an operator has reviewed the
 //! cluster, and data nodes reconcile everything they store (`State::begin_again`).
 
+mod restore;
 mod watch;
 
 use std::collections::BTreeSet;
@@ -13,27 +14,21 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use openraft::Vote;
-use openraft::storage::RaftLogStorage;
 use tokio::io::AsyncReadExt;
 use tracing::Instrument;
-use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::{Response, SnapshotInfo};
-use wmall_proto::{ErrorCode, Incarnation, RpcError};
+use wmall_proto::{ErrorCode, RpcError};
 use wmall_traces::Frame;
-use wmall_transport::{Identity, IdentityError, Replier};
+use wmall_transport::Replier;
 
 use crate::config::BackupConfig;
 
 pub(crate) use watch::BackupWatch;
 
-use crate::born::MemberIdentity;
-use crate::config::Config;
-use crate::init::InitError;
+pub use self::restore::{RestoreError, restore, verify};
 use crate::leader::ClusterClock;
-use crate::raft::{LogStore, LogStoreError, SnapshotError, SnapshotFolder, SnapshotSummary};
-use crate::types::Member;
-use wmall_state::{Membership, State};
+use crate::raft::{SnapshotError, SnapshotFolder};
+use wmall_state::State;
 
 /// Size in bytes of each read and send when streaming a snapshot.
 const STREAM_PART_BYTES: usize = 1 << 20;
@@ -382,102 +377,6 @@ fn copy_and_sync(from: &Path, to: &Path) -> std::io::Result<()> {
     let mut to = File::create(to)?;
     std::io::copy(&mut from, &mut to)?;
     to.sync_all()
-}
-
-/// Verifies the hash and the contents of a snapshot file.
-pub fn verify(path: &Path) -> Result<SnapshotSummary, SnapshotError> {
-    SnapshotFolder::summary(path)
-}
-
-/// An error from restoring a snapshot.
-#[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // The error messages document the variants.
-pub enum RestoreError {
-    #[error(transparent)]
-    Init(#[from] InitError),
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    #[error(transparent)]
-    Snapshot(#[from] SnapshotError),
-    #[error(transparent)]
-    Store(#[from] wmall_kv::StoreError),
-    #[error(transparent)]
-    Log(#[from] LogStoreError),
-    #[error("cannot write the Raft vote or the start position of the log: {0}")]
-    Vote(String),
-}
-
-/// Initialises an empty node as a member of a cluster restored from the snapshot `file`. Must be run on every
-/// configured member, with the same file, before any of them is started.
-///
-/// The first member passes `None` as `life` and generates the cluster's new incarnation. The others must be
-/// given that value, so that all of them derive the same membership and no member from an earlier restore is
-/// part of it.
-pub async fn restore(
-    config: &Config,
-    file: &Path,
-    life: Option<Incarnation>,
-) -> Result<(SnapshotSummary, Incarnation), RestoreError> {
-    let life = life.unwrap_or_else(|| Incarnation(wmall_runtime::random::bytes()));
-    let cluster: ClusterId = Identity::load(&config.raw.identity_dir)?.cluster();
-    let summary = verify(file)?;
-    if summary.cluster != cluster.to_string() {
-        return Err(SnapshotError::WrongCluster {
-            path: file.display().to_string(),
-        }
-        .into());
-    }
-
-    crate::init::check_no_conflicting_cluster(config).await?;
-    crate::init::prepare_data_dir(config)?;
-
-    let data_dir = &config.raw.data_dir;
-    let snapshots =
-        SnapshotFolder::open(&data_dir.join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
-    let state = State::open(crate::view::create_empty(&data_dir.join("view"))?)?;
-    let meta = snapshots.restore(file, &state)?;
-
-    let member = |m: &crate::config::MemberEntry| {
-        let incarnation = MemberIdentity::restored(m.id, life).incarnation;
-        (
-            m.id,
-            Member {
-                name: m.name.to_string(),
-                address: m.address.clone(),
-                incarnation,
-            },
-        )
-    };
-    let members: std::collections::BTreeMap<u64, Member> =
-        config.raw.members.iter().map(member).collect();
-    let ids = members.keys().copied().collect();
-    state.begin_again(Membership {
-        configs: vec![ids],
-        nodes: members,
-    })?;
-    snapshots.save(&state)?;
-
-    // New elections must use terms above that of the snapshot's last entry.
-    let mut log = LogStore::open(
-        &data_dir.join("raft"),
-        cluster.0,
-        config.id,
-        config.raw.name.as_str(),
-    )?;
-    let term = meta.last_log_id.map_or(0, |id| id.leader_id.term);
-    log.save_vote(&Vote::new(term, config.id))
-        .await
-        .map_err(|e| RestoreError::Vote(e.to_string()))?;
-
-    // Start the log after the snapshot, so that a state database older than the snapshot is not trusted.
-    if let Some(last) = meta.last_log_id {
-        log.purge(last)
-            .await
-            .map_err(|e| RestoreError::Vote(e.to_string()))?;
-    }
-
-    crate::init::write_identity_record(config, MemberIdentity::restored(config.id, life))?;
-    Ok((summary, life))
 }
 
 impl From<SnapshotError> for RpcError {

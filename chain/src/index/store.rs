@@ -4,6 +4,9 @@
 //! `rpc.index_blocks` enables the index and sets how many blocks it covers. A lost or corrupt index is
 //! rebuilt. Consensus and execution never depend on it.
 
+mod keys;
+mod migrate;
+
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -13,7 +16,7 @@ use bincode::{Decode, Encode};
 use tokio::sync::watch;
 use wmall_archive::StoredBlock;
 use wmall_chain_api::{Feed, PlaceView, Subject};
-use wmall_kv::{Changes, Store, StoreError};
+use wmall_kv::{Changes, Store};
 use wmall_ledger::{
     AccountId, AssetId, LedgerEvent, StateError, Transaction, TransactionId, decode, encode,
     read_batch,
@@ -21,6 +24,11 @@ use wmall_ledger::{
 use wmall_rbft::Sequence;
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
+use self::keys::{
+    BLOCKS, RECIPIENTS, RECIPIENTS_FROM, position_from_key, position_key, recipients_key,
+    subject_key, transaction_key,
+};
+use self::migrate::migrate;
 use super::feeds::{self, AFTER_SCHEDULED, Deltas};
 use crate::storage::block_log::BlockLog;
 
@@ -34,27 +42,6 @@ pub(crate) struct ReceiptPosition {
     pub(crate) fee: u64,
 }
 
-/// The key prefix of the entries by transaction id.
-const TRANSACTIONS: u8 = b't';
-/// The key prefix of the transactions by account.
-const ACCOUNTS: u8 = b'A';
-/// The key prefix of the entries by topic.
-const TOPICS: u8 = b'r';
-/// The key prefix of the scheduled actions by account.
-const SCHEDULED: u8 = b's';
-/// The key of the indexed block range.
-const BLOCKS: &[u8] = b"C";
-/// The prefix of the accounts that have received an asset. These entries outlast their blocks.
-const RECIPIENTS: u8 = b'H';
-/// The key of the first block whose recipients are indexed. An index written by release 0.2.0 has
-/// no recipients.
-const RECIPIENTS_FROM: &[u8] = b"h";
-/// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
-/// finds no range under its own key rebuilds the index.
-const LEGACY_ACCOUNTS: u8 = b'a';
-const LEGACY_BLOCKS: &[u8] = b"b";
-/// Number of keys that are migrated in one write.
-const MIGRATED_KEYS: usize = 10_000;
 /// Maximum number of blocks that are indexed in one write.
 const BLOCKS_PER_WRITE: u64 = 32;
 
@@ -73,38 +60,6 @@ pub(crate) struct Index {
 
 fn index_error(error: &dyn std::fmt::Display) -> StateError {
     StateError(format!("transaction index error: {error}"))
-}
-
-fn transaction_key(id: &TransactionId) -> Vec<u8> {
-    [&[TRANSACTIONS][..], &id.0].concat()
-}
-
-/// Returns the key prefix for an account or topic. Topics can have any length, so they are hashed.
-fn subject_key(subject: &Subject) -> Vec<u8> {
-    match subject {
-        // The state identifies an account by this prefix, and the index must agree with the state.
-        Subject::Account(id) => [&[ACCOUNTS][..], &AccountId(id.0).prefix()].concat(),
-        Subject::Scheduled(id) => [&[SCHEDULED][..], &AccountId(id.0).prefix()].concat(),
-        Subject::Topic(topic) => {
-            [&[TOPICS][..], blake3::hash(topic.as_bytes()).as_bytes()].concat()
-        }
-    }
-}
-
-fn position_key(subject: &Subject, place: PlaceView) -> Vec<u8> {
-    let mut key = subject_key(subject);
-    key.extend(place.height.to_be_bytes());
-    key.extend(place.index.to_be_bytes());
-    key
-}
-
-fn position_from_key(key: &[u8]) -> Option<PlaceView> {
-    let (rest, index) = key.split_last_chunk::<4>()?;
-    let (_, height) = rest.split_last_chunk::<8>()?;
-    Some(PlaceView {
-        height: u64::from_be_bytes(*height),
-        index: u32::from_be_bytes(*index),
-    })
 }
 
 /// Returns the transactions of a block that have a receipt, in block order. The block lists the
@@ -135,10 +90,6 @@ pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, Stat
 
 /// A key with its value.
 type Entry = (Vec<u8>, Vec<u8>);
-
-fn recipients_key(asset: AssetId, account: &[u8]) -> Vec<u8> {
-    [&[RECIPIENTS][..], &asset.0.to_be_bytes(), account].concat()
-}
 
 fn recipient_entry(event: LedgerEvent) -> Option<Entry> {
     let (LedgerEvent::Transfer { asset, to, .. } | LedgerEvent::Issue { asset, to, .. }) = event
@@ -196,46 +147,6 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
         );
     }
     Ok(all)
-}
-
-/// Rewrites the account keys of a format 2 index. It continues where it stopped if it is interrupted.
-fn migrate(store: &dyn Store) -> Result<(), StoreError> {
-    let Some(blocks) = store.get(LEGACY_BLOCKS)? else {
-        return Ok(());
-    };
-
-    let mut after = None;
-    loop {
-        let page = store.scan(&[LEGACY_ACCOUNTS], after.as_deref(), MIGRATED_KEYS)?;
-        let Some((last, _)) = page.last() else { break };
-        after = Some(last.clone());
-
-        let mut changes = Changes::new();
-        for (key, value) in page {
-            if let Some((prefix, place)) = key.get(1..17).zip(key.get(33..)) {
-                changes.insert([&[ACCOUNTS], prefix, place].concat(), Some(value));
-            }
-            if let Some((id, place)) = key
-                .get(1..)
-                .and_then(<[u8]>::first_chunk)
-                .zip(position_from_key(&key))
-            {
-                let feed = feeds::prefix(Feed::Account(AccountId(*id).into()));
-                let index = place.index | AFTER_SCHEDULED;
-                changes.insert(
-                    feeds::key(&feed, PlaceView { index, ..place }),
-                    Some(encode(&Deltas::new())),
-                );
-            }
-            changes.insert(key, None);
-        }
-        store.apply(&changes)?;
-    }
-
-    store.apply(&Changes::from([
-        (LEGACY_BLOCKS.to_vec(), None),
-        (BLOCKS.to_vec(), Some(blocks)),
-    ]))
 }
 
 impl Index {

@@ -11,8 +11,10 @@ mod counted;
 mod dispatch;
 mod origin;
 mod pace;
+mod proving;
 mod restricted;
 mod serve;
+mod simulation;
 mod status;
 mod submissions;
 mod subscriptions;
@@ -24,19 +26,12 @@ use std::time::Instant;
 
 use jsonrpsee::core::RpcResult;
 use jsonrpsee::types::ErrorObjectOwned;
-use wmall_archive::{FinalBlock, StoredBatch, StoredBlock};
-use wmall_chain_api::{
-    AccountView, ApiCode, BlockView, Bytes, DecodedView, EstimateView, HoldingView, KeyFile,
-    PreviewView, ProofView, SimulationView,
-};
+use wmall_chain_api::{AccountView, ApiCode, BlockView, Bytes, DecodedView, HoldingView, KeyFile};
 use wmall_chain_runtime::council::Support;
-use wmall_chain_runtime::{Modules, explain};
 use wmall_ledger::{
-    ASSET_TERMS, AccountId, AssetId, FEE_TOO_LOW, FinalReceipt, MAX_LANES, NEWEST_PROTOCOL,
-    OrderedTransaction, Reader, Simulated, Skipped, StateError, Transaction, TransactionId, encode,
-    prove_inclusion, simulate,
+    ASSET_TERMS, AccountId, AssetId, MAX_LANES, NEWEST_PROTOCOL, Reader, StateError, encode,
 };
-use wmall_rbft::{Checker, PublicKey, Sequence, Signature};
+use wmall_rbft::{PublicKey, Sequence};
 use wmall_runtime::ops::Telemetry;
 
 use crate::archive::ArchiveStatus;
@@ -50,8 +45,6 @@ use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
 use crate::storage::snapshots::OpeningState;
-use crate::storage::state::LedgerState;
-use crate::storage::view::NextRules;
 use crate::sync::SyncStatus;
 use crate::workers::{WorkerShare, Workers};
 
@@ -104,15 +97,6 @@ pub(crate) struct Api {
     /// The unread responses of the connection that this clone serves.
     unread: Option<Arc<unread::UnreadResponses>>,
     products: Arc<tokio::sync::Mutex<ProductIndex>>,
-}
-
-/// A checker that accepts any signature, so that simulation works on unsigned transactions.
-struct AnySignature;
-
-impl Checker for AnySignature {
-    fn check(&self, _: &PublicKey, _: &[u8], _: &Signature) -> bool {
-        true
-    }
 }
 
 fn error(code: ApiCode, why: impl Into<String>) -> ErrorObjectOwned {
@@ -199,59 +183,6 @@ impl Api {
         self.node.index.clone().ok_or_else(none)
     }
 
-    /// Returns the encoded proof that the receipt at `place` is final.
-    async fn prove_receipt(&self, place: ReceiptPosition) -> Result<Bytes, StateError> {
-        let missing = || {
-            StateError(format!(
-                "block {} is not available on this validator",
-                place.height
-            ))
-        };
-
-        let stable = self
-            .node
-            .ledger
-            .state()
-            .stable()
-            .cloned()
-            .ok_or_else(missing)?;
-        let block = self
-            .node
-            .reader
-            .read_block(Sequence(place.height))
-            .await?
-            .ok_or_else(missing)?;
-
-        let hashes: Vec<_> = block
-            .receipts
-            .iter()
-            .map(wmall_ledger::Receipt::hash)
-            .collect();
-        let in_block = prove_inclusion(&hashes, place.index as usize).ok_or_else(missing)?;
-        let in_history = self
-            .node
-            .ledger
-            .blocks
-            .prove(place.height, stable.checkpoint.sequence)?;
-
-        let StoredBlock {
-            header,
-            mut receipts,
-            ..
-        } = block;
-        let receipt = receipts.swap_remove(place.index as usize);
-        let index = place.index;
-        let proof = FinalReceipt {
-            receipt,
-            index,
-            in_block,
-            header,
-            in_history,
-            checkpoint: stable,
-        };
-        Ok(Bytes(encode(&proof)))
-    }
-
     /// Returns the encoded transaction of the receipt at `place`, if it has one, and a JSON view of
     /// the transaction and the receipt.
     async fn decode(&self, place: ReceiptPosition) -> RpcResult<(Option<Bytes>, DecodedView)> {
@@ -283,122 +214,6 @@ impl Api {
         };
         self.run_blocking(move |_| decode().map_err(unreadable))
             .await
-    }
-
-    /// Proves that a transaction is in a committed block.
-    ///
-    /// Returns `None` once a stable checkpoint covers the block, since that gives a stronger proof, and if
-    /// the block was obtained by catching up.
-    fn prove_order(&self, id: &TransactionId) -> Result<Option<Bytes>, StateError> {
-        let place = self.node.mempool.find(id).and_then(|(_, place)| place);
-        let committed = place.and_then(|place| self.node.recent.committed(place.height));
-        let Some((place, committed)) = place.zip(committed) else {
-            return Ok(None);
-        };
-        let Some(block) = self.node.ledger.blocks.read(Sequence(place.height))? else {
-            return Ok(None);
-        };
-
-        let contains_transaction = |payload: &[u8]| {
-            let all = wmall_ledger::split_batch(payload).unwrap_or_default();
-            all.iter()
-                .any(|bytes| Transaction::read(bytes).is_ok_and(|(_, found)| found == *id))
-        };
-        let batch = block
-            .batches
-            .into_iter()
-            .find(|batch| contains_transaction(&batch.payload));
-
-        let proof = batch.map(|StoredBatch { origin, payload }| OrderedTransaction {
-            block: committed,
-            origin,
-            payload,
-        });
-        Ok(proof.map(|proof| Bytes(encode(&proof))))
-    }
-
-    /// Returns a block with its proof of finality, or `None` if it is above the stable checkpoint.
-    async fn prove_block(&self, height: u64) -> Result<Option<Bytes>, StateError> {
-        let stable = self.node.ledger.state().stable().cloned();
-        let Some(checkpoint) =
-            stable.filter(|stable| (1..=stable.checkpoint.sequence.0).contains(&height))
-        else {
-            return Ok(None);
-        };
-        let Some(block) = self.node.reader.read_block(Sequence(height)).await? else {
-            return Ok(None);
-        };
-
-        let path = self
-            .node
-            .ledger
-            .blocks
-            .prove(height, checkpoint.checkpoint.sequence)?;
-        Ok(Some(Bytes(encode(&FinalBlock {
-            block,
-            path,
-            checkpoint,
-        }))))
-    }
-
-    fn run_simulation(&self, transaction: &[u8]) -> RpcResult<Simulated> {
-        let checked = Transaction::check(transaction, &self.node.ledger.chain, &AnySignature);
-        let transaction = checked.map_err(rejected)?;
-
-        self.check_state().map_err(unreadable)?;
-        let state = self.node.ledger.view();
-        // On a quiet chain the last block is old, and the next one gets the current time.
-        let time = state
-            .head
-            .time
-            .plus(1)
-            .max(wmall_rbft::Time(wmall_runtime::clock::now_ms()));
-        let place = (state.head.sequence.next(), time);
-
-        let run = |state: &dyn wmall_ledger::State| {
-            let mut simulated = simulate(&Modules, state, &transaction, place)?;
-            let unknown =
-                wmall_chain_runtime::check(&transaction.unsigned.body, Reader(state).protocol()?.0)
-                    .err();
-            simulated.reason = unknown.or(simulated.reason);
-            Ok(simulated)
-        };
-        state.with_next_rules(run).map_err(unreadable)
-    }
-
-    fn estimate_of(&self, transaction: &[u8]) -> RpcResult<EstimateView> {
-        let receipt = self
-            .run_simulation(transaction)?
-            .outcome
-            .map_err(rejected)?;
-        Ok(EstimateView {
-            fee: receipt.fee,
-            fee_text: Some(receipt.fee.to_string()),
-            code: receipt.code,
-        })
-    }
-
-    fn preview_of(&self, transaction: &[u8]) -> RpcResult<PreviewView> {
-        let simulated = self.run_simulation(transaction)?;
-        let details = wmall_chain_runtime::details_of(&simulated);
-        let Simulated {
-            outcome, reason, ..
-        } = simulated;
-
-        let (fee, code) = match outcome {
-            Ok(receipt) => (receipt.fee, receipt.code),
-            Err(Skipped::CannotPay { fee }) => (fee, FEE_TOO_LOW),
-            Err(Skipped::NotPermitted) => (0, wmall_ledger::Fault::NotPermitted as u16),
-            Err(why) => return Err(rejected(why)),
-        };
-
-        let simulation = SimulationView {
-            fee,
-            fee_text: Some(fee.to_string()),
-            code,
-            reason: (code != 0).then(|| reason.unwrap_or_else(|| explain(code))),
-        };
-        Ok(PreviewView::new(simulation, details))
     }
 
     /// Fails if the chain has forked or this validator has diverged from the quorum, since its responses
@@ -465,27 +280,6 @@ impl Api {
         let this = self.clone();
         let done = pool.run(move || work(this)).await;
         done.map_err(|e| error(ApiCode::Unavailable, e.to_string()))?
-    }
-
-    /// Runs `prove` on the state, and returns the proof with the stable checkpoint that it refers to.
-    fn prove_with_checkpoint(
-        &self,
-        prove: impl FnOnce(&LedgerState) -> RpcResult<Vec<u8>>,
-    ) -> RpcResult<ProofView> {
-        self.check_state().map_err(unreadable)?;
-        let state = self.node.ledger.state();
-        if state.is_past_stable() {
-            let why = "this validator is catching up; use another validator";
-            return Err(error(ApiCode::Unavailable, why));
-        }
-
-        let stable = state
-            .stable()
-            .ok_or_else(|| error(ApiCode::NotFound, "no checkpoint is stable yet"))?;
-        Ok(ProofView {
-            proof: Bytes(prove(&state)?),
-            checkpoint: Bytes(encode(stable)),
-        })
     }
 
     fn account_view(

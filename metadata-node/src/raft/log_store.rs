@@ -12,84 +12,37 @@
 //! A failed sync aborts the process, because a member that may have lost acknowledged writes is unsafe for
 //! Raft.
 
-use std::collections::BTreeMap;
+mod index;
+
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{
     AnyError, ErrorSubject, ErrorVerb, LogId, LogState, OptionalSend, RaftLogReader, StorageError,
     StorageIOError, Vote,
 };
 use tokio::sync::watch;
-use wmall_journal::{
-    AppendError, Disk, Found, Journal, Nonces, OpenError, Options, Position, RealDisk, Record,
-};
+use wmall_journal::{AppendError, Disk, Journal, Nonces, Options, RealDisk, Record};
 use wmall_runtime::TimedDisk;
 
+pub use self::index::LogStoreError;
+use self::index::{IndexedEntry, LogIndex, PURGE, TRUNCATE, VOTE};
 use super::committed::CommitPositionFile;
 use super::size_policy::{LogMaintenance, LogPositions, LogSize};
-use super::wire::{
-    BLANK, Entry, MEMBERSHIP, NORMAL, decode_log_id, decode_payload, encode_log_id, encode_payload,
-};
+use super::wire::{Entry, decode_payload, encode_log_id, encode_payload};
 use crate::types::TypeConfig;
-
-// Journal record kinds other than log entries, whose kinds are in `wire.rs`.
-const VOTE: u8 = 16;
-const TRUNCATE: u8 = 17;
-const PURGE: u8 = 18;
 
 /// Size of a log segment, in bytes.
 const SEGMENT_BYTES: u64 = 64 << 20;
 /// Maximum total size of queued appends, in bytes.
 const QUEUE_BYTES: usize = 256 << 20;
-/// Size in bytes of the cache of recent entries, which serves replication and applying.
-const CACHE_BYTES: usize = 8 << 20;
 
 /// Maximum bytes of entries per message to a follower. A larger entry is sent on its own.
 const MESSAGE_BYTES: usize = 1 << 20;
-
-/// An error from opening the Raft log.
-#[derive(Debug, thiserror::Error)]
-pub enum LogStoreError {
-    /// The log's directory cannot be opened.
-    #[error("cannot open the Raft log directory")]
-    Folder(#[from] io::Error),
-    /// The journal cannot be opened; the source error says why. Acknowledged entries are never discarded to
-    /// make it open.
-    #[error(
-        "cannot open the Raft log; nothing was modified. If a majority of the members is still up, remove \
-         this member (`wmall meta member rm ID`), empty its data directory and add it again under a new \
-         id; otherwise restore the data directory, or restore the cluster from a snapshot"
-    )]
-    Journal(#[from] OpenError),
-}
-
-/// Index record of one log entry: its position in the journal and its cached payload.
-struct IndexedEntry {
-    log_id: LogId<u64>,
-    kind: u8,
-    /// Position in the journal. `None` while the entry is being written.
-    place: Option<Position>,
-    length: u32,
-    /// The payload, cached for recent entries and for all entries still being written.
-    cached: Option<Bytes>,
-}
-
-/// The in-memory index of the log, rebuilt from the journal at each start.
-#[derive(Default)]
-struct LogIndex {
-    entries: BTreeMap<u64, IndexedEntry>,
-    cached_bytes: usize,
-    /// Entries below this index have been evicted from the cache.
-    evicted_below: u64,
-    vote: Option<Vote<u64>>,
-    purged: Option<LogId<u64>>,
-}
 
 /// The Raft log. Clones share the same log.
 #[derive(Clone)]
@@ -103,98 +56,6 @@ pub struct LogStore {
     published: Option<watch::Receiver<Option<u64>>>,
     /// The commit position file. `None` in tests on a simulated disk.
     committed: Option<Arc<CommitPositionFile>>,
-}
-
-impl LogIndex {
-    fn last(&self) -> Option<u64> {
-        let purged = self.purged.map(|id| id.index);
-        self.entries
-            .last_key_value()
-            .map(|(&index, _)| index)
-            .max(purged)
-    }
-
-    /// Updates the index from one journal record. `payload` is needed only for votes.
-    fn replay(&mut self, found: &Found<'_>, payload: Option<Vec<u8>>) -> Result<(), String> {
-        match found.kind {
-            BLANK | NORMAL | MEMBERSHIP => {
-                let head: &[u8; 24] = found
-                    .meta
-                    .try_into()
-                    .map_err(|_| "entry record without a valid log id")?;
-                let log_id = decode_log_id(head);
-                self.entries.split_off(&log_id.index);
-
-                let place = Some(found.position);
-                let length = found.payload_length;
-                let located = IndexedEntry {
-                    log_id,
-                    kind: found.kind,
-                    place,
-                    length,
-                    cached: None,
-                };
-                self.entries.insert(log_id.index, located);
-                self.evicted_below = log_id.index + 1;
-            }
-            VOTE => {
-                let bytes = payload.ok_or("vote record without a payload")?;
-                self.vote = Some(serde_json::from_slice(&bytes).map_err(|e| e.to_string())?);
-            }
-            TRUNCATE | PURGE => {
-                let head: &[u8; 24] = found
-                    .meta
-                    .try_into()
-                    .map_err(|_| "truncate or purge record without a valid log id")?;
-                let log_id = decode_log_id(head);
-
-                if found.kind == TRUNCATE {
-                    self.entries.split_off(&log_id.index);
-                } else {
-                    self.entries = self.entries.split_off(&(log_id.index + 1));
-                    self.purged = Some(log_id);
-                }
-            }
-            other => return Err(format!("unknown record kind {other}")),
-        }
-        Ok(())
-    }
-
-    /// Evicts the oldest payloads until the cache is within its limit. Entries that are not on disk yet are
-    /// never evicted.
-    fn evict(&mut self) {
-        while self.cached_bytes > CACHE_BYTES {
-            let Some((&at, located)) = self.entries.range_mut(self.evicted_below..).next() else {
-                return;
-            };
-            if located.place.is_none() {
-                return;
-            }
-
-            self.evicted_below = at + 1;
-            self.cached_bytes -= located.cached.take().map_or(0, |b| b.len());
-        }
-    }
-
-    fn drop_from(&mut self, at: u64) {
-        let removed = self.entries.split_off(&at);
-        self.cached_bytes -= removed
-            .values()
-            .filter_map(|l| l.cached.as_ref())
-            .map(Bytes::len)
-            .sum::<usize>();
-        self.evicted_below = self.evicted_below.min(at);
-    }
-
-    fn drop_up_to(&mut self, at: u64) {
-        let kept = self.entries.split_off(&(at + 1));
-        let removed = std::mem::replace(&mut self.entries, kept);
-        self.cached_bytes -= removed
-            .values()
-            .filter_map(|l| l.cached.as_ref())
-            .map(Bytes::len)
-            .sum::<usize>();
-    }
 }
 
 impl LogStore {

@@ -4,14 +4,15 @@
 //! Each connection is limited to [`MAX_STREAMS`] open calls and at most [`FULL_WINDOW`] bytes in flight (see
 //! [`window_of`]).
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+mod socket;
+
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use self::socket::{bind, open};
 use quinn::congestion::CubicConfig;
 use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
-use rustix::io::Errno;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
 /// Maximum number of concurrent calls on one connection.
 const MAX_STREAMS: u32 = 512;
@@ -26,8 +27,6 @@ const WINDOW_BUDGET: u64 = 512 << 20;
 const MIN_COUNTED_CONNECTIONS: u64 = 8;
 /// Maximum bytes in flight for one call.
 const STREAM_WINDOW: u64 = 16 << 20;
-/// Socket buffer size in bytes to request from the kernel.
-const SOCKET_BUFFER: usize = 8 << 20;
 /// Socket buffer size in bytes below which large datagrams are dropped too often to be worthwhile.
 pub(crate) const SMALL_BUFFER: usize = 1 << 20;
 /// UDP payload size in bytes on loopback.
@@ -63,71 +62,6 @@ pub(crate) fn window_of(own: u64, all: u64) -> u64 {
     (FULL_WINDOW / own.max(1))
         .min(WINDOW_BUDGET / all.max(MIN_COUNTED_CONNECTIONS))
         .max(FIRST_WINDOW)
-}
-
-/// A UDP socket with the buffer size that the kernel granted.
-pub(crate) struct Socket {
-    pub(crate) socket: UdpSocket,
-    /// The smaller of the send and receive buffer sizes, in bytes.
-    pub(crate) buffer_bytes: usize,
-}
-
-pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
-    let socket = open(address)?;
-
-    // The forced variants ignore the sysctl limit but need `CAP_NET_ADMIN`. The normal ones are silently
-    // capped.
-    if sockopt::set_socket_recv_buffer_size_force(&socket, SOCKET_BUFFER).is_err() {
-        sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER)?;
-    }
-    if sockopt::set_socket_send_buffer_size_force(&socket, SOCKET_BUFFER).is_err() {
-        sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER)?;
-    }
-
-    let granted =
-        sockopt::socket_recv_buffer_size(&socket)?.min(sockopt::socket_send_buffer_size(&socket)?);
-    if granted < SMALL_BUFFER {
-        tracing::warn!(
-            granted,
-            wanted = SOCKET_BUFFER,
-            "small UDP buffers; raise net.core.rmem_max and net.core.wmem_max for full speed"
-        );
-    }
-
-    Ok(Socket {
-        socket,
-        buffer_bytes: granted,
-    })
-}
-
-/// Binds a UDP socket. The IPv6 wildcard address is bound dual-stack regardless of the host's default, and
-/// falls back to the IPv4 wildcard on a host without IPv6.
-pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
-    let SocketAddr::V6(v6) = address else {
-        return UdpSocket::bind(address);
-    };
-    if !v6.ip().is_unspecified() {
-        return UdpSocket::bind(address);
-    }
-
-    let bind_dual_stack = || {
-        let socket = rustix::net::socket_with(
-            AddressFamily::INET6,
-            SocketType::DGRAM,
-            SocketFlags::CLOEXEC,
-            None,
-        )?;
-        sockopt::set_ipv6_v6only(&socket, false)?;
-        rustix::net::bind(&socket, &v6)?;
-        Ok(UdpSocket::from(socket))
-    };
-
-    match bind_dual_stack() {
-        Err(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL) => {
-            UdpSocket::bind((std::net::Ipv4Addr::UNSPECIFIED, v6.port()))
-        }
-        bound => Ok(bound?),
-    }
 }
 
 /// Allows the endpoint to receive datagrams of the maximum UDP size.

@@ -1,8 +1,10 @@
 //! Calls that inspect and administer the cluster: status, grades, jobs, members and snapshots.
 
+mod membership;
+mod snapshots;
+
 use std::time::Duration;
 
-use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::task::JoinSet;
 use wmall_proto::capacity::{CapacityPlan, PlannedCapacity};
 use wmall_proto::chunk::{ChunkView, MAX_CHUNKS_PER_COMMIT, MIN_CHUNK_SIZE};
@@ -11,25 +13,16 @@ use wmall_proto::grade::{GradeCounts, GradesOf, GradesView};
 use wmall_proto::job::{JobView, Operation};
 use wmall_proto::layout::LayoutView;
 use wmall_proto::node_or_disk::NodeOrDisk;
-use wmall_proto::rpc::{
-    MemberCommand, MetadataRequest, Query, QueryReply, Response, SnapshotInfo, UserCommand,
-};
+use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UserCommand};
 use wmall_proto::status::{ClusterStatus, DrainView, ProcessReport, StopView};
-use wmall_proto::{
-    Address, BucketName, ChunkId, ErrorCode, FileId, MetadataAddress, NodeName, PoolId, RpcError,
-};
-use wmall_transport::progress;
-use wmall_transport::{Reply, Target};
+use wmall_proto::{BucketName, ChunkId, FileId, NodeName, PoolId, RpcError};
+use wmall_transport::Target;
 
 use crate::error::ClientError;
 use crate::store::{Client, unexpected};
 
-/// Timeout for a change of the metadata membership. A new member has to catch up within it.
-const MEMBER_TIMEOUT: Duration = Duration::from_secs(100);
 /// Timeout for a node to return its diagnostic report or change a setting.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for the metadata node to write a snapshot, and again for the transfer.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(110);
 
 impl Client {
     pub(crate) async fn administer(&self, command: UserCommand) -> Result<(), ClientError> {
@@ -384,140 +377,6 @@ impl Client {
         self.administer(UserCommand::AllowAccess).await
     }
 
-    /// Adds a metadata node that is running, empty and configured with `join = true`. Returns once it is a
-    /// voter.
-    ///
-    /// # Errors
-    ///
-    /// `AlreadyExists` if the id, name or address is in use, `OutOfBounds` if there are too many
-    /// members, `Timeout` if the node makes no progress for 90 seconds. `PreconditionFailed` if new
-    /// writes arrive too fast for the node to catch up.
-    pub async fn add_member(
-        &self,
-        id: u64,
-        name: NodeName,
-        address: Address,
-    ) -> Result<(), ClientError> {
-        const RETRIES: usize = 5;
-        const ELECTION_WAIT: Duration = Duration::from_secs(5);
-
-        let command = MemberCommand::Add { id, name, address };
-        for _ in 0..RETRIES {
-            let started = std::time::Instant::now();
-            match self.change_membership(command.clone()).await {
-                // Progress can keep a call alive past its timeout. Such a call has no time left to
-                // try a new leader, so retry here.
-                Err(why)
-                    if started.elapsed() > MEMBER_TIMEOUT
-                        && why.code().is_transient()
-                        && why.code() != ErrorCode::Timeout =>
-                {
-                    tokio::time::sleep(ELECTION_WAIT).await
-                }
-                result => return result,
-            }
-        }
-
-        self.change_membership(command).await
-    }
-
-    /// Changes the address at which the cluster reaches a metadata node.
-    ///
-    /// # Errors
-    ///
-    /// `NotFound` for an unknown member, `AlreadyExists` if another member has the address.
-    pub async fn set_member_address(&self, member: MetadataAddress) -> Result<(), ClientError> {
-        self.change_membership(MemberCommand::SetAddress(member))
-            .await
-    }
-
-    /// Removes a metadata node from the cluster. Its id must never be reused.
-    ///
-    /// # Errors
-    ///
-    /// `NotFound` for an unknown id, `OutOfBounds` for the last member.
-    pub async fn remove_member(&self, id: u64) -> Result<(), ClientError> {
-        self.change_membership(MemberCommand::Remove { id }).await
-    }
-
-    async fn change_membership(&self, command: MemberCommand) -> Result<(), ClientError> {
-        self.inner
-            .members
-            .open(&MetadataRequest::Member(command).into(), MEMBER_TIMEOUT)
-            .await?;
-        Ok(())
-    }
-
-    /// Writes a snapshot of the current metadata to `out`. Returns its size in bytes.
-    ///
-    /// # Errors
-    ///
-    /// [`ClientError::Local`] if writing fails, `Timeout` or `Unreachable` if the transfer stalls or breaks
-    /// off.
-    pub async fn save_snapshot<W: AsyncWrite + Unpin>(
-        &self,
-        out: &mut W,
-    ) -> Result<u64, ClientError> {
-        let request = MetadataRequest::Snapshot { local: false }.into();
-        let reply = self
-            .inner
-            .members
-            .open(&request, SNAPSHOT_TIMEOUT)
-            .await
-            .map_err(|mut error| {
-                if error.leader_name().is_some() {
-                    error.reason += "; save the snapshot from a machine that reaches the leader";
-                }
-                error
-            });
-
-        receive_snapshot(reply?, out).await
-    }
-
-    /// Writes a snapshot of one member's metadata, which may be stale, to `out`. Returns its size in bytes.
-    /// Use this when the metadata nodes have no leader.
-    ///
-    /// # Errors
-    ///
-    /// As [`Client::save_snapshot`]. Also `NotFound` for an unknown member, and `PreconditionFailed` if the
-    /// member knows of another leader.
-    pub async fn save_local_snapshot<W: AsyncWrite + Unpin>(
-        &self,
-        member: &NodeName,
-        out: &mut W,
-    ) -> Result<u64, ClientError> {
-        let request = MetadataRequest::Snapshot { local: true }.into();
-        receive_snapshot(
-            self.inner
-                .members
-                .open_at(member, &request, SNAPSHOT_TIMEOUT)
-                .await?,
-            out,
-        )
-        .await
-    }
-
-    /// Lists the snapshots and backups stored on the metadata nodes. Skips nodes that do not respond.
-    ///
-    /// # Errors
-    ///
-    /// Only the [common errors](Client#errors), and only if every metadata node fails.
-    pub async fn list_snapshots(&self) -> Result<Vec<SnapshotInfo>, ClientError> {
-        let mut all = Vec::new();
-        for answer in self
-            .inner
-            .members
-            .call_each(&MetadataRequest::ListSnapshots.into())
-            .await?
-        {
-            match answer {
-                Response::Snapshots(snapshots) => all.extend(snapshots),
-                _ => return Err(unexpected().into()),
-            }
-        }
-        Ok(all)
-    }
-
     /// Returns the location and state of a chunk's pieces in every pool that stores the chunk.
     ///
     /// # Errors
@@ -541,40 +400,4 @@ impl Client {
             _ => Err(unexpected().into()),
         }
     }
-}
-
-/// Copies a snapshot from `reply` to `out` and returns its size in bytes. Fails if it is incomplete.
-async fn receive_snapshot<W: AsyncWrite + Unpin>(
-    mut reply: Reply,
-    out: &mut W,
-) -> Result<u64, ClientError> {
-    let Response::Snapshot { length } = reply.response else {
-        return Err(unexpected().into());
-    };
-
-    let failed = |source| ClientError::Local {
-        what: "writing the snapshot",
-        source,
-    };
-    let mut written = 0;
-    let receiving = async {
-        while let Some(part) = reply.body.next().await? {
-            written += part.len() as u64;
-            out.write_all(&part).await.map_err(failed)?;
-        }
-        out.flush().await.map_err(failed)?;
-        Ok::<_, ClientError>(())
-    };
-    let timed_out = |_| RpcError::new(ErrorCode::Timeout, "timed out while receiving the snapshot");
-    progress::timeout(SNAPSHOT_TIMEOUT, receiving)
-        .await
-        .map_err(timed_out)??;
-
-    if written == length {
-        return Ok(written);
-    }
-    let reason = format!("the snapshot transfer ended after {written} of {length} bytes");
-    Err(RpcError::new(ErrorCode::Unreachable, reason)
-        .hint("try again")
-        .into())
 }

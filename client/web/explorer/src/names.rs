@@ -1,12 +1,12 @@
 //! The chain's assets, members and merchants' points, with which pages show symbols and names instead of ids.
 
+mod rpc;
+
 use std::collections::BTreeMap;
 
 use jsonrpsee_ws_client::WsClient;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
-use wmall_chain_api::{ChainApiClient, show_amount};
+use wmall_chain_api::show_amount;
 use wmall_chain_runtime::equity::Overview;
 use wmall_chain_runtime::members::Member;
 use wmall_chain_runtime::point::POINT_DECIMALS;
@@ -17,7 +17,8 @@ use wmall_chain_runtime::{account_name, wmall};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, AssetId, council};
 
-use crate::error::{Result, unavailable};
+pub(crate) use self::rpc::{query, query_as, query_if_known};
+use crate::error::Result;
 use crate::language::tr;
 
 /// Maximum number of entries loaded for each of assets, members and points programs. The rest are
@@ -44,32 +45,6 @@ pub(crate) struct Names {
     pub(crate) backing: Option<Backing>,
     /// The overview of WMALL and the income. `None` until the council has created WMALL.
     pub(crate) equity: Option<Overview>,
-}
-
-/// Runs a module's query, and decodes the response.
-pub(crate) async fn query<Q: TypedQuery>(rpc: &WsClient, query: Q) -> Result<Q::Response> {
-    query_as(rpc, Q::MODULE, query.into_json()).await
-}
-
-/// Like [`query`], for a query that is already JSON.
-pub(crate) async fn query_as<T: DeserializeOwned>(
-    rpc: &WsClient,
-    module: &str,
-    query: Value,
-) -> Result<T> {
-    serde_json::from_value(rpc.query(module.into(), query).await?)
-        .map_err(|why| unavailable("corrupt", why))
-}
-
-/// Like [`query`], but returns `None` if the validator runs an older release that does not know the query.
-pub(crate) async fn query_if_known<Q: TypedQuery>(
-    rpc: &WsClient,
-    query: Q,
-) -> Result<Option<Q::Response>> {
-    match rpc.query(Q::MODULE.into(), query.into_json()).await {
-        Err(why) if wmall_chain_api::is_unknown_query(&why) => Ok(None),
-        response => serde_json::from_value(response?).map_err(|why| unavailable("corrupt", why)),
-    }
 }
 
 /// Reads a list that a module returns in pages.

@@ -4,17 +4,19 @@
 //! A job is only a record and flags on its disks. The placement planner acts on the flags; there is no
 //! separate executor.
 
+mod jobs;
+mod layout;
+
 use wmall_proto::capacity::UsageSample;
 use wmall_proto::event::EventKind;
-use wmall_proto::job::{Job, JobChange, JobState, MAX_JOBS};
-use wmall_proto::layout::{LayoutDraft, MAX_WEIGHT, is_weight};
+use wmall_proto::job::{Job, JobChange, JobState};
+use wmall_proto::layout::LayoutDraft;
 use wmall_proto::rpc::Response;
 use wmall_proto::status::Mute;
-use wmall_proto::topology::{DiskInfo, NodeInfo, Topology};
+use wmall_proto::topology::{DiskInfo, Topology};
 use wmall_proto::{DiskId, ErrorCode, Incarnation, NodeName, RpcError};
 
 use crate::command::Operate;
-use crate::commands::admission::disks_of_node;
 use crate::context::{Context, Outcome, Refusal};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
@@ -105,160 +107,6 @@ impl Context<'_> {
             .ok_or_else(|| RpcError::not_found(disk))?)
     }
 
-    /// Starts a job. Fails if any of its disks is already part of an active job.
-    fn start_job(&mut self, job: Job) -> Outcome {
-        for disk in job.disks.iter().chain(&job.successor) {
-            self.known_disk(*disk)?;
-            if let Some(other) = self.active_job_of(*disk) {
-                let reason = format!("job {} is already active on {}", other.number, other.what);
-                return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-                    .hint(format!(
-                        "inspect it with `wmall job show {}`, or cancel it first",
-                        other.number
-                    ))
-                    .into());
-            }
-        }
-
-        self.derived.counters.jobs = job.number;
-        for disk in &job.disks {
-            self.change_disk(*disk, |d| {
-                d.draining = true;
-                d.drain_paused = false;
-                d.successor = job.successor;
-            });
-        }
-
-        let number = job.number;
-        self.put_job(job);
-        self.prune_ended_jobs();
-        Ok(Response::Job(number))
-    }
-
-    fn active_job_of(&self, disk: DiskId) -> Option<&Job> {
-        let is_about = |job: &&Job| job.disks.contains(&disk) || job.successor == Some(disk);
-        self.derived
-            .jobs
-            .values()
-            .filter(|j| !j.state.has_ended())
-            .find(is_about)
-    }
-
-    fn put_job(&mut self, job: Job) {
-        self.txn.put(keys::job(job.number), &job);
-        self.derived.jobs.insert(job.number, job);
-    }
-
-    fn prune_ended_jobs(&mut self) {
-        let surplus = self.derived.jobs.len().saturating_sub(MAX_JOBS);
-        let ended = self
-            .derived
-            .jobs
-            .values()
-            .filter(|j| j.state.has_ended())
-            .take(surplus);
-        let gone: Vec<u64> = ended.map(|j| j.number).collect();
-
-        for number in gone {
-            self.txn.remove(keys::job(number));
-            self.derived.jobs.remove(&number);
-        }
-    }
-
-    fn undrain(&mut self, disks: &[DiskId]) -> Outcome {
-        for disk in disks {
-            self.known_disk(*disk)?;
-        }
-
-        let within = |job: &&Job| job.disks.iter().all(|d| disks.contains(d));
-        let touches = |job: &&Job| job.disks.iter().any(|d| disks.contains(d));
-        let active: Vec<&Job> = self
-            .derived
-            .jobs
-            .values()
-            .filter(|j| !j.state.has_ended())
-            .filter(touches)
-            .collect();
-        if let Some(wider) = active.iter().find(|job| !within(job)) {
-            let reason = format!(
-                "job {} is draining all of {}, so it cannot be undone for only some of the disks",
-                wider.number, wider.what
-            );
-            return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-                .hint(format!(
-                    "cancel the whole job with `wmall job cancel {}`",
-                    wider.number
-                ))
-                .into());
-        }
-
-        let cancelled: Vec<Job> = active.into_iter().cloned().collect();
-        for job in cancelled {
-            self.finish_job(job, JobState::Cancelled);
-        }
-        for disk in disks {
-            self.change_disk(*disk, clear_drain_flags);
-        }
-        Ok(Response::Done)
-    }
-
-    fn finish_job(&mut self, mut job: Job, state: JobState) {
-        mark_job_ended(&mut job, state, self.now_ms);
-        self.put_job(job);
-    }
-
-    fn change_job(&mut self, number: u64, change: JobChange) -> Outcome {
-        if let Some(stored) = self.txn.get(&keys::move_job(number))? {
-            return self.change_move(stored, change);
-        }
-
-        let missing =
-            || RpcError::not_found(format!("job {number}")).hint("`wmall job ls` lists the jobs");
-        let mut job = self.derived.jobs.get(&number).ok_or_else(missing)?.clone();
-        if change_job_state(&mut job, change, self.now_ms)? {
-            for disk in &job.disks {
-                match change {
-                    JobChange::Cancel => self.change_disk(*disk, clear_drain_flags),
-                    _ => self.change_disk(*disk, |d| d.drain_paused = change == JobChange::Pause),
-                };
-            }
-            self.put_job(job);
-        }
-        Ok(Response::Done)
-    }
-
-    /// Completes a job whose disks the leader found empty, after checking that they still are.
-    fn end_job(&mut self, number: u64) {
-        let Some(job) = self
-            .derived
-            .jobs
-            .get(&number)
-            .filter(|j| !j.state.has_ended())
-            .cloned()
-        else {
-            return;
-        };
-        if job
-            .disks
-            .iter()
-            .any(|disk| is_in_use(&self.derived.topology, *disk))
-        {
-            return;
-        }
-
-        self.emit(EventKind::JobDone {
-            job: number,
-            what: job.what.clone(),
-        });
-        for disk in &job.disks {
-            self.change_disk(*disk, |d| {
-                d.drain_paused = false;
-                d.successor = None;
-            });
-        }
-        self.finish_job(job, JobState::Done);
-    }
-
     fn set_maintenance(&mut self, node: &NodeName, until_ms: Option<u64>) -> Outcome {
         let known = self.derived.topology.nodes.get(node);
         let mut info = known
@@ -270,120 +118,6 @@ impl Context<'_> {
         self.change_topology(ChangedPart::Rest)
             .nodes
             .insert(node.clone(), info);
-        Ok(Response::Done)
-    }
-
-    fn stage_weight(&mut self, disk: DiskId, weight: u32) -> Outcome {
-        let known = self.known_disk(disk)?;
-        let present = known.weight;
-        let waits = known.weight_waits;
-        if !is_weight(weight) {
-            let reason =
-                format!("weight {weight} is out of range; it must be between 1 and {MAX_WEIGHT}");
-            return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
-                .hint("to empty a disk, use `wmall disk drain NODE/DISK`")
-                .into());
-        }
-
-        let mut draft = self.derived.draft.clone();
-        draft.weights.retain(|(d, _)| *d != disk);
-        // Staging the current weight declines the disk's pending request for more.
-        if weight != present || waits {
-            draft.weights.push((disk, weight));
-            draft.weights.sort_unstable();
-        }
-
-        self.put_draft(draft);
-        Ok(Response::Done)
-    }
-
-    /// Copies a node's pending weights and zone into the draft. Later requests from the node do not change
-    /// the draft, so they cannot be applied unreviewed.
-    fn stage_waiting(&mut self, node: &NodeName) -> Outcome {
-        let topology = &self.derived.topology;
-        let info = topology.nodes.get(node).ok_or_else(|| {
-            RpcError::not_found(format!("data node named {node}"))
-                .hint("`wmall node ls` lists the nodes")
-        })?;
-
-        let mut draft = self.derived.draft.clone();
-        let disks: Vec<(DiskId, u32)> = disks_of_node(topology, node)
-            .filter(|d| d.weight_waits)
-            .map(|d| (d.id, d.configured_weight))
-            .collect();
-        if disks.is_empty() && info.waiting_zone.is_none() {
-            let reason = format!("node {node} has no pending weight or zone change");
-            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
-                .hint("`wmall layout show` lists the pending changes")
-                .into());
-        }
-
-        draft
-            .weights
-            .retain(|(disk, _)| disks.iter().all(|(waits, _)| waits != disk));
-        draft.weights.extend(disks);
-        draft.weights.sort_unstable();
-
-        if let Some(zone) = &info.waiting_zone {
-            draft.zones.retain(|(staged, _)| staged != node);
-            draft.zones.push((node.clone(), zone.clone()));
-            draft.zones.sort_unstable();
-        }
-
-        self.put_draft(draft);
-        Ok(Response::Done)
-    }
-
-    fn put_draft(&mut self, mut draft: LayoutDraft) {
-        draft.version = self.index;
-        self.txn.put(keys::LAYOUT_DRAFT.to_vec(), &draft);
-        self.derived.draft = draft;
-    }
-
-    /// Applies the layout draft if it is still at `version`, so that only a reviewed draft is applied.
-    fn apply_layout(&mut self, version: u64) -> Outcome {
-        let draft = self.derived.draft.clone();
-        if draft.is_empty() {
-            let reason = "no layout changes are staged";
-            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
-                .hint("stage one with `wmall layout stage NODE/DISK --weight N`")
-                .into());
-        }
-        if draft.version != version {
-            let reason = format!(
-                "the layout draft is at version {}, not {version}",
-                draft.version
-            );
-            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
-                .hint("review it again with `wmall layout show`")
-                .into());
-        }
-
-        for (disk, weight) in draft.weights {
-            self.change_disk(disk, |d| {
-                d.weight = weight;
-                d.weight_waits = false;
-            });
-        }
-
-        for (node, zone) in draft.zones {
-            let Some(info) = self.derived.topology.nodes.get(&node) else {
-                continue;
-            };
-            // If the node has requested yet another zone since, that request stays pending.
-            let waiting_zone = info.waiting_zone.clone().filter(|waits| *waits != zone);
-            let info = NodeInfo {
-                zone,
-                waiting_zone,
-                ..info.clone()
-            };
-            self.txn.put(keys::node(node.as_str()), &info);
-            self.change_topology(ChangedPart::Rest)
-                .nodes
-                .insert(node, info);
-        }
-
-        self.put_draft(LayoutDraft::default());
         Ok(Response::Done)
     }
 
@@ -521,12 +255,6 @@ impl Context<'_> {
         }
         Ok(Response::Done)
     }
-}
-
-fn clear_drain_flags(disk: &mut DiskInfo) {
-    disk.draining = false;
-    disk.drain_paused = false;
-    disk.successor = None;
 }
 
 /// Applies an operator's change to a job's state. Returns false if the job is in that state already.

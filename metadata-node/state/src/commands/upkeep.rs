@@ -1,12 +1,12 @@
 //! Stores lifecycle rules and the reports of mirrors, and expires objects.
 
+mod mirrors;
+
 use std::collections::BTreeMap;
 
-use wmall_proto::copies::UNMONITORED;
-use wmall_proto::health::{MirrorReport, MirrorStatus};
 use wmall_proto::job::JobChange;
 use wmall_proto::lifecycle::{Action, LifecycleRule, MAX_RULES, RuleVersions, deciding_rule};
-use wmall_proto::release::{GUARDED_EXPIRY, WHOLE_COPIES};
+use wmall_proto::release::GUARDED_EXPIRY;
 use wmall_proto::rpc::{Condition, Response, UpkeepCommand};
 use wmall_proto::versions::{MAX_TAGS, VersionChange, VersionId, VersionRef, check_tags};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
@@ -20,9 +20,6 @@ use crate::keys;
 
 /// Maximum number of buckets with lifecycle rules, and of buckets with mirrors.
 const MAX_BUCKETS: usize = 256;
-const MAX_MIRRORS: usize = 8;
-/// Maximum number of mirrors per bucket whose passes are remembered, monitored or not.
-const MAX_TRACKED_MIRRORS: usize = 64;
 
 fn check_limit(what: &str, found: usize, limit: usize) -> Result<(), RpcError> {
     if found <= limit {
@@ -218,80 +215,6 @@ impl Context<'_> {
                     as i64,
             )?;
         }
-        Ok(())
-    }
-
-    /// Records a mirror's report, or removes the mirror's status if `report` is `None`.
-    fn report_mirror(
-        &mut self,
-        bucket: BucketName,
-        name: String,
-        report: Option<MirrorReport>,
-    ) -> Outcome {
-        self.bucket(&bucket)?;
-        check_label("the name of a mirror", &name)?;
-        if let Some(report) = report.as_ref().filter(|_| self.has_level(WHOLE_COPIES)) {
-            self.record_pass(&bucket, &name, report.completed_in_ms)?;
-            if report.max_lag_ms == UNMONITORED {
-                return Ok(Response::Done);
-            }
-        }
-
-        let key = keys::mirrors(&bucket);
-        let mut all: Vec<MirrorStatus> = self.txn.get(&key)?.unwrap_or_default();
-        let known = all
-            .iter()
-            .position(|mirror| mirror.name == name)
-            .map(|at| all.remove(at).current_at_ms);
-        match report {
-            Some(MirrorReport {
-                max_lag_ms,
-                completed_in_ms,
-            }) => {
-                let current_at_ms = completed_in_ms
-                    .map(|ms| self.now_ms.saturating_sub(ms))
-                    .or(known)
-                    .unwrap_or(self.now_ms);
-                all.push(MirrorStatus {
-                    bucket,
-                    name,
-                    max_lag_ms,
-                    current_at_ms,
-                });
-            }
-            None if known.is_none() => {
-                return Err(RpcError::not_found(format!("mirror {name}"))
-                    .hint("`wmall health` names a mirror that is behind")
-                    .into());
-            }
-            None => {}
-        }
-
-        check_limit("mirrors per bucket", all.len(), MAX_MIRRORS)?;
-        self.store_for_bucket(keys::MIRRORS, key, all)
-    }
-
-    /// Records the start of a mirror's pass, or its completion if `completed_in_ms` is set.
-    fn record_pass(
-        &mut self,
-        bucket: &BucketName,
-        name: &str,
-        completed_in_ms: Option<u64>,
-    ) -> Result<(), Refusal> {
-        let mut passes = self.txn.mirror_passes(bucket)?;
-        let times = passes.entry(name.into()).or_default();
-        match completed_in_ms {
-            None => times.latest_ms = self.date_ms(),
-            // The report may have been delayed, or another process may have begun a pass since.
-            Some(ms) => times.complete_ms = times.latest_ms.min(self.date_ms().saturating_sub(ms)),
-        }
-
-        if passes.len() > MAX_TRACKED_MIRRORS
-            && let Some((oldest, _)) = passes.iter().min_by_key(|(_, times)| times.latest_ms)
-        {
-            passes.remove(&oldest.clone());
-        }
-        self.txn.put(keys::mirror_passes(bucket), &passes);
         Ok(())
     }
 

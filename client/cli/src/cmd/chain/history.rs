@@ -1,10 +1,13 @@
 //! `wmall chain history` and `wmall chain statement`.
 
+mod statements;
+
 use wmall_chain_api::{Bytes, EntryView, PlaceView, Subject};
 use wmall_chain_runtime::records::Record;
-use wmall_chain_runtime::{Change, Description, Part, Style, contracts, description};
+use wmall_chain_runtime::{Description, Part, Style, contracts, description};
 use wmall_ledger::{Receipt, Transaction, decode};
 
+pub(crate) use self::statements::{Statement, statement};
 use super::account::{AccountArg, account_id_of, address, parse_account};
 use super::amount::AssetLabels;
 use super::receipt::describe_repeat;
@@ -246,138 +249,4 @@ async fn follow(
             "resume from the last block shown with --first {last}"
         )),
     )
-}
-
-/// All changes to an account's balance of one asset, up to a block.
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct Statement {
-    account: Hex,
-    asset: u32,
-    height: u64,
-    changes: Vec<BalanceChange>,
-    /// The balance before the first change, in units, as a decimal string.
-    opening_text: String,
-    /// The account's current positions in this asset, as one validator reports them: amounts held
-    /// or owed in the modules.
-    positions: Vec<wmall_chain_runtime::OpenPosition>,
-    /// Whether the account may have more positions than are listed.
-    has_more_positions: bool,
-}
-
-#[derive(Serialize, JsonSchema)]
-struct BalanceChange {
-    time_ms: u64,
-    id: Hex,
-    other: Hex,
-    units: i128,
-    balance: u64,
-    /// `units` and `balance` as decimal strings.
-    units_text: String,
-    balance_text: String,
-}
-
-impl BalanceChange {
-    fn new(change: &Change) -> Self {
-        let units = i128::from(change.balance) - i128::from(change.before);
-        let Change {
-            time,
-            by,
-            other,
-            balance,
-            ..
-        } = *change;
-        Self {
-            time_ms: time.0,
-            id: by.into(),
-            other: other.into(),
-            units,
-            balance,
-            units_text: units.to_string(),
-            balance_text: balance.to_string(),
-        }
-    }
-
-    fn row(&self, show: impl Fn(u64) -> String) -> Vec<String> {
-        let Self {
-            time_ms,
-            id,
-            other,
-            units,
-            balance,
-            ..
-        } = *self;
-        let change = format!(
-            "{}{}",
-            if units < 0 { '-' } else { '+' },
-            show(units.unsigned_abs() as u64)
-        );
-        vec![
-            time(time_ms),
-            id.to_string(),
-            address(other),
-            change,
-            show(balance),
-        ]
-    }
-}
-
-pub(crate) async fn statement(
-    context: &Context,
-    chain: &ChainClient,
-    account: AccountId,
-    asset: AssetId,
-) -> Outcome {
-    let (changes, height) = chain.statement(&account, asset).await?;
-    let opening = match changes.first() {
-        Some(first) => first.before,
-        None => chain.opening_balance(&account, asset).await?,
-    };
-
-    let mut open = match chain.positions(&account).await {
-        // A validator of an older release reports no positions.
-        Err(wmall_client::ChainError::NotFound(_)) => Default::default(),
-        // Only warn: the proven part of the statement does not depend on the positions.
-        Err(why) => {
-            eprintln!("warning: cannot list the open positions: {why}");
-            let mut unknown = wmall_chain_runtime::OpenPositions::default();
-            unknown.is_partial = true;
-            unknown
-        }
-        Ok(open) => open,
-    };
-    open.positions.retain(|position| position.asset == asset);
-    let footer = match open.positions.is_empty() && !open.is_partial {
-        true => String::new(),
-        false => format!("\n\n{}", super::positions::describe(chain, &open).await),
-    };
-
-    let changes = changes.iter().map(BalanceChange::new).collect();
-    let statement = Statement {
-        account: account.into(),
-        asset: asset.0,
-        height,
-        changes,
-        opening_text: opening.to_string(),
-        positions: open.positions,
-        has_more_positions: open.is_partial,
-    };
-    let labels = AssetLabels::fetch(chain, [asset]).await;
-    context.format.print(&statement, |statement| {
-        let name = labels.name(asset);
-        let height = statement.height;
-        let opening = labels.show(asset, opening);
-        let head = format!(
-            "{name}, complete as of block {height}; --asset selects another asset\n\
-             opening balance: {opening}\n\n"
-        );
-
-        let heads = ["time", "transaction", "from or to", "change", "balance"];
-        head + &table(
-            &heads,
-            statement
-                .changes
-                .iter()
-                .map(|change| change.row(|units| labels.show(asset, units))),
-        ) + &footer
-    })
 }

@@ -1,15 +1,18 @@
 //! `wmall node`, `wmall disk` and `wmall pg`: inspect and manage nodes, disks and placement groups, and show
 //! the redundancy of their chunks.
 
+mod placement_groups;
+
 use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_proto::grade::{Grade, GradesOf, GradesView};
+use wmall_proto::grade::{GradesOf, GradesView};
 use wmall_proto::job::Operation;
 use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::status::DiskStatus;
-use wmall_proto::{DiskId, NodeName, PgId, PgRow, PoolId, PoolName, RpcError};
+use wmall_proto::{NodeName, RpcError};
 
+pub(crate) use self::placement_groups::{Group, PgCommand, pg};
 use super::drain::{self, DrainArgs};
 use super::identity::{self, RoleName, TokenCommand};
 use super::process;
@@ -17,9 +20,8 @@ use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
 use crate::cmd::equity::storage::{self, RewardCommand};
 use crate::cmd::parse::{parse_duration, parse_setting};
-use crate::cmd::render::{disk_table, fetch_status, format_grades, format_grades_view, node_table};
+use crate::cmd::render::{disk_table, fetch_status, format_grades_view, node_table};
 use crate::exit::Failure;
-use crate::output::table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
@@ -143,27 +145,6 @@ pub(crate) enum DiskCommand {
         disk: NodeOrDisk,
         #[command(flatten)]
         consent: Consent,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum PgCommand {
-    /// List a pool's placement groups with their disks and redundancy grades.
-    ///
-    /// By default, lists only the placement groups whose grade is worse than stable.
-    Ls {
-        /// Name of the pool.
-        pool: PoolName,
-        /// Include stable placement groups.
-        #[arg(long)]
-        all: bool,
-    },
-    /// Show one placement group's disks and redundancy grades.
-    Show {
-        /// Name of the pool.
-        pool: PoolName,
-        /// Number of the placement group, as shown by `wmall pg ls`.
-        number: u32,
     },
 }
 
@@ -324,86 +305,4 @@ pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), 
             operate(context, Operation::Forget(disk), Some((consent, what))).await
         }
     }
-}
-
-/// A placement group with its replica set (`row`) and redundancy grades.
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct Group {
-    pool: PoolId,
-    number: u32,
-    row: PgRow,
-    grades: GradesView,
-}
-
-pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Failure> {
-    let store = context.connect().await?;
-    let (name, wanted, all) = match command {
-        PgCommand::Ls { pool, all } => (pool, None, all),
-        PgCommand::Show { pool, number } => (pool, Some(number), true),
-    };
-
-    let topology = store.current_topology().await?;
-    let missing = || RpcError::not_found(format!("pool named {name}")).hint("`wmall pool ls`");
-    let pool_table = topology
-        .pools
-        .values()
-        .find(|t| t.pool.name == name)
-        .ok_or_else(missing)?;
-    let pool = pool_table.pool.id;
-    let no_such_group =
-        || RpcError::not_found(format!("placement group of pool {name}")).hint("`wmall pg ls`");
-    if wanted.is_some_and(|n| n as usize >= pool_table.rows.len()) {
-        return Err(no_such_group().into());
-    }
-
-    let graded = match wanted {
-        Some(number) => vec![(
-            number,
-            store.grades(GradesOf::Group(pool, PgId(number))).await?,
-        )],
-        None => (0..).zip(store.group_grades(pool).await?).collect(),
-    };
-    store.close().await;
-
-    let group = |(number, grades): (u32, GradesView)| {
-        let row = pool_table.rows.get(number as usize)?.clone();
-        (all || grades.now.worst() > Grade::Stable).then_some(Group {
-            pool,
-            number,
-            row,
-            grades,
-        })
-    };
-    let groups: Vec<Group> = graded.into_iter().filter_map(group).collect();
-
-    context.format.print(&groups, |groups| {
-        let place = |disk: &DiskId| {
-            let info = topology.disks.get(disk);
-            info.map_or_else(|| disk.to_string(), |d| format!("{}/{}", d.node, d.name))
-        };
-        let row = |g: &Group| {
-            let moving = g.row.sources.iter().flatten().count();
-            let dirty = g.row.dirty_at.iter().flatten().count();
-            vec![
-                g.number.to_string(),
-                g.row.version.to_string(),
-                g.row.slots.iter().map(place).collect::<Vec<_>>().join(" "),
-                moving.to_string(),
-                dirty.to_string(),
-                format_grades(&g.grades.now),
-                format_grades(&g.grades.without),
-            ]
-        };
-
-        let columns = [
-            "group",
-            "row",
-            "slots",
-            "moving",
-            "dirty",
-            "now",
-            "without the worst node",
-        ];
-        table(&columns, groups.iter().map(row))
-    })
 }

@@ -1,5 +1,7 @@
 //! `wmall pool` and `wmall bucket`.
 
+mod pools;
+
 use clap::Subcommand;
 use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -7,40 +9,17 @@ use wmall_client::{Client, ClientError};
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::sharing::Setting;
 use wmall_proto::versions::Versioning;
-use wmall_proto::{BucketName, ErrorCode, PoolName, Scheme};
+use wmall_proto::{BucketName, ErrorCode, PoolName};
 use wmall_transport::Identity;
 
+pub(crate) use self::pools::{PoolCommand, pool};
 use super::lifecycle::{self, LifecycleCommand, MoveArgs};
 use super::rights::{self, RightsCommand};
 use crate::cmd::context::Context;
-use crate::cmd::parse::{
-    Quota, parse_duration, parse_groups, parse_quota, parse_quota_bytes, parse_retention,
-};
+use crate::cmd::parse::{Quota, parse_duration, parse_quota, parse_quota_bytes, parse_retention};
 use crate::cmd::render::{format_grades, show_versioning};
 use crate::exit::Failure;
 use crate::output::{bytes, table, time};
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum PoolCommand {
-    /// Create a pool.
-    Create {
-        /// Name of the new pool.
-        name: PoolName,
-        /// Redundancy scheme: replicas, such as 3x, or Reed-Solomon data and parity shards, such as rs:4+2.
-        #[arg(long)]
-        scheme: Scheme,
-        /// Number of placement groups, a power of two up to 65536.
-        #[arg(long, value_parser = parse_groups, default_value = "1024", value_name = "N")]
-        pgs: u8,
-    },
-    /// List the pools.
-    Ls,
-    /// Remove an empty pool.
-    Rm {
-        /// Name of the pool.
-        name: PoolName,
-    },
-}
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BucketCommand {
@@ -146,43 +125,6 @@ fn change_from_args(args: &BucketRuleArgs) -> BucketChange {
         undelete_ms: args.undelete.map(millis),
         max_objects: args.max_objects.map(|q| q.0),
         max_bytes: args.max_bytes.map(|q| q.0),
-    }
-}
-
-pub(crate) async fn pool(context: &Context, command: PoolCommand) -> Result<(), Failure> {
-    match command {
-        PoolCommand::Create { name, scheme, pgs } => {
-            let store = context.connect().await?;
-            store.create_pool(name.clone(), scheme, pgs).await?;
-            store.close().await;
-            context.confirm(format!("created pool {name} with scheme {scheme}"));
-            Ok(())
-        }
-        PoolCommand::Rm { name } => {
-            let store = context.connect().await?;
-            store.remove_pool(name.clone()).await?;
-            store.close().await;
-            context.confirm(format!("removed pool {name}"));
-            Ok(())
-        }
-        PoolCommand::Ls => {
-            let store = context.connect().await?;
-            let pools = store.pools().await?;
-            store.close().await;
-
-            context.format.print(&pools, |pools| {
-                table(
-                    &["name", "scheme", "placement groups"],
-                    pools.iter().map(|p| {
-                        vec![
-                            p.name.to_string(),
-                            p.scheme.to_string(),
-                            (1u32 << p.pg_bits).to_string(),
-                        ]
-                    }),
-                )
-            })
-        }
     }
 }
 

@@ -3,19 +3,18 @@
 //! Object names are untrusted. Every write and removal goes through directory descriptors that are opened one
 //! level at a time without following symbolic links, so nothing outside the target directory is changed.
 
+mod local_files;
+
 use std::fs::File;
 use std::io;
-use std::os::fd::OwnedFd;
-use std::path::Path;
 use std::sync::Arc;
 
-use rustix::fs::{AtFlags, Mode, OFlags};
-use rustix::io::Errno;
 use wmall_client::{Progress, Source};
 use wmall_proto::ErrorCode;
 use wmall_proto::file::ObjectRecord;
 use wmall_runtime::key_material::protect;
 
+use self::local_files::{open_part, remove, rename};
 use super::compare::{AncestorSet, Comparison, EntryPair};
 use super::content;
 use super::job::{MAX_SMALL_FILE_BYTES, TransferJob, Workers};
@@ -23,7 +22,7 @@ use super::removals::Removals;
 use super::report::FileOutcome;
 use super::walk::LocalEntry;
 use crate::error::{TransferCode, TransferError};
-use crate::part_file::{PartFile, is_part_name};
+use crate::part_file::is_part_name;
 
 /// Downloads the new and changed objects, and then removes the local files in `removals`.
 pub(super) async fn pass(
@@ -218,75 +217,6 @@ async fn remove_file(job: &TransferJob, workers: &Workers, name: String) {
     workers
         .report
         .record(name, removed.map(|()| FileOutcome::Removed).map_err(failed));
-}
-
-fn unlink(root: &Path, path: &str, flags: AtFlags) -> io::Result<()> {
-    let (directory, name) = open_parent(root, path, false)?;
-    Ok(rustix::fs::unlinkat(directory, name, flags)?)
-}
-
-fn remove_empty_parents(root: &Path, mut path: &str) {
-    while let Some((parent, _)) = path.rsplit_once('/')
-        && unlink(root, parent, AtFlags::REMOVEDIR).is_ok()
-    {
-        path = parent;
-    }
-}
-
-fn remove(root: &Path, path: &str) -> io::Result<()> {
-    unlink(root, path, AtFlags::empty()).map(|()| remove_empty_parents(root, path))
-}
-
-fn rename(root: &Path, from: &str, to: &str) -> io::Result<()> {
-    protect(&root.join(from))?;
-    let (old_directory, old) = open_parent(root, from, false)?;
-    let (new_directory, new) = open_parent(root, to, true)?;
-    if rustix::fs::statat(&new_directory, new, AtFlags::SYMLINK_NOFOLLOW).is_ok() {
-        return Err(io::Error::other(format!("{to:?} exists")));
-    }
-
-    rustix::fs::renameat(old_directory, old, new_directory, new)?;
-    remove_empty_parents(root, from);
-    Ok(())
-}
-
-/// Opens the directory that contains `path`, and returns it with the last component of the path.
-fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(OwnedFd, &'a str)> {
-    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let mut directory = rustix::fs::open(root, flags, Mode::empty())?;
-    let (parents, name) = path.rsplit_once('/').unwrap_or(("", path));
-
-    for part in parents.split_terminator('/') {
-        let open = || rustix::fs::openat(&directory, part, flags | OFlags::NOFOLLOW, Mode::empty());
-        let opened = match open() {
-            Err(Errno::NOENT) if create => {
-                match rustix::fs::mkdirat(&directory, part, Mode::from_raw_mode(0o777)) {
-                    Ok(()) | Err(Errno::EXIST) => open(),
-                    Err(error) => Err(error),
-                }
-            }
-            opened => opened,
-        };
-        directory = opened.map_err(|error| match error {
-            Errno::NOTDIR | Errno::LOOP => io::Error::other(format!(
-                "{part:?} is a file or a symbolic link, not a directory"
-            )),
-            other => other.into(),
-        })?;
-    }
-
-    Ok((directory, name))
-}
-
-fn open_part(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
-    let (directory, name) = open_parent(root, path, true)?;
-    protect(&root.join(path))?;
-    let in_use = || {
-        io::Error::other(
-            "its .wmall-part file is in use by another download, or belongs to another user",
-        )
-    };
-    PartFile::open(directory, name.as_ref(), size)?.ok_or_else(in_use)
 }
 
 /// Downloads one object, unless the local file already has its content.

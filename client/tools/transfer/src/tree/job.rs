@@ -1,33 +1,28 @@
 //! The settings and limits that all files of a command share, and the pool of tasks that works on them.
 
+mod workers;
+
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
-use tracing::Instrument;
-use wmall_client::{Client, Progress, PutOptions, SealKeys, Source};
+use wmall_client::{Client, PutOptions, SealKeys, Source};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::file::ObjectRecord;
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
-use wmall_tasks::SpawnBoxed;
 
+pub(super) use self::workers::Workers;
 use super::content::{self, FileStamp};
 use super::filter::PathFilter;
-use super::report::{FileOutcome, PassReport};
 use crate::error::{TransferCode, TransferError};
 
 /// Largest file that is held in memory whole. Larger files are streamed.
 pub(super) const MAX_SMALL_FILE_BYTES: u64 = 1 << 20;
-/// Maximum number of files in progress.
-const MAX_FILES: usize = 256;
 /// Maximum number of threads that read or write local files.
 const MAX_THREADS: usize = 16;
-/// Memory budget for the files in progress, in bytes. A streamed file takes at most half of it.
-const MEMORY_BYTES: u64 = 112 << 20;
 
 /// A bucket, and a prefix that is empty or ends with a slash.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -271,70 +266,5 @@ impl MatchCache {
     pub(super) fn start_pass(&self) {
         let [current, previous] = &mut *self.passes();
         *previous = std::mem::take(current);
-    }
-}
-
-/// Works on files concurrently, within the limits on files and memory.
-pub(super) struct Workers {
-    pub(super) report: Arc<PassReport>,
-    running: JoinSet<()>,
-    memory: Arc<Semaphore>,
-}
-
-impl Workers {
-    pub(super) fn new(report: Arc<PassReport>) -> Self {
-        Self {
-            report,
-            running: JoinSet::new(),
-            memory: Arc::new(Semaphore::new(MEMORY_BYTES as usize)),
-        }
-    }
-
-    /// Waits for capacity, then starts the work on one file. `size` is `None` for work that the progress bar does
-    /// not count. Fails if the pass has to stop.
-    pub(super) async fn start<
-        F: Future<Output = Result<FileOutcome, TransferError>> + Send + 'static,
-    >(
-        &mut self,
-        name: String,
-        size: Option<u64>,
-        work: impl FnOnce(String, Progress) -> F,
-    ) -> Result<(), TransferError> {
-        while self.running.len() >= MAX_FILES {
-            self.join_one().await?;
-        }
-        // A small file is in memory twice: as read, and as a chunk.
-        let bytes = size.unwrap_or(0).saturating_mul(2).min(MEMORY_BYTES / 2) as u32;
-        let memory = self.memory.clone().acquire_many_owned(bytes).await;
-        self.report.check()?;
-
-        let report = self.report.clone();
-        let meter = self.report.meter();
-        let work = work(name.clone(), meter.clone());
-        let working = async move {
-            report.record(name, work.await);
-            if let Some(size) = size {
-                report.count_file();
-                meter(size);
-            }
-            drop(memory);
-        };
-        self.running.spawn_boxed(working.in_current_span());
-        Ok(())
-    }
-
-    async fn join_one(&mut self) -> Result<(), TransferError> {
-        let joined = self.running.join_next().await.transpose();
-        joined
-            .map(drop)
-            .map_err(|error| TransferError::new(ErrorCode::Internal, error.to_string()))
-    }
-
-    /// Waits for all files in progress.
-    pub(super) async fn finish(&mut self) -> Result<(), TransferError> {
-        while !self.running.is_empty() {
-            self.join_one().await?;
-        }
-        self.report.check()
     }
 }

@@ -1,7 +1,11 @@
 //! Executes the actions of the members module.
 
+mod migration;
+
 use wmall_ledger::PERMITS;
 
+pub(crate) use self::migration::Migration;
+pub(super) use self::migration::migrate;
 use super::action::{Event, NAME};
 use super::error::Error;
 use super::freezes;
@@ -133,57 +137,6 @@ fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
 
     context.delete(&LEFT_MS, &member.account);
     Ok(context.set_suspended(&member.account, member.status == Status::Suspended)?)
-}
-
-/// A step that applies the rules of protocol 4 or 5 to the existing members.
-#[derive(Encode, Decode)]
-pub(crate) enum Migration {
-    /// A page of members, from this id on.
-    Members { from: u32 },
-    /// The staff of one suspended member.
-    Staff(AccountId),
-    /// The freezes of a page of members, from this id on.
-    Freezes { from: u32 },
-}
-
-pub(super) fn migrate(context: &mut Context<'_, '_>, step: Migration) -> Outcome {
-    let from = match step {
-        Migration::Members { from } => from,
-        Migration::Freezes { from } => return migrate_freezes(context, from),
-        Migration::Staff(account) => {
-            return update_staff_permits(context, &member(context, &account)?);
-        }
-    };
-
-    let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
-    if page.len() == PAGE {
-        context.schedule_system(
-            context.time,
-            encode(&Migration::Members {
-                from: from.saturating_add(PAGE as u32),
-            }),
-        );
-    }
-
-    page.into_iter().try_for_each(|(_, account)| {
-        let member = member(context, &account)?;
-        if member.status == Status::Suspended {
-            context.schedule_system(context.time, encode(&Migration::Staff(account)));
-        }
-        enforce_status(context, &member)
-    })
-}
-
-fn migrate_freezes(context: &mut Context<'_, '_>, from: u32) -> Outcome {
-    let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
-    if page.len() == PAGE {
-        let from = from.saturating_add(PAGE as u32);
-        context.schedule_system(context.time, encode(&Migration::Freezes { from }));
-    }
-
-    page.iter().try_for_each(|(_, account)| {
-        freezes::migrate_suspension(context, &member(context, account)?)
-    })
 }
 
 pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units: u32) -> Outcome {

@@ -1,16 +1,20 @@
 //! Forms for payments, signing in, and decisions of the council.
 
-use wmall_chain_api::ChainApiClient;
-use wmall_chain_runtime::recovery::{self, Guardians};
-use wmall_chain_runtime::{Audience, council, members, payments};
-use wmall_ledger::{AssetId, decode};
+mod council;
+mod recovery;
+
+use wmall_chain_runtime::{members, payments};
+use wmall_ledger::AssetId;
 use wmall_pages::Field;
 
-use super::fields::{address, file, number, reference, text};
-use crate::error::{Result, invalid, not_found_as_invalid};
+pub(super) use self::council::{
+    about_decision, admit_member, review_decision, set_parameter, set_status,
+};
+pub(super) use self::recovery::{keep_my_key, name_guardians, recover_account};
+use super::fields::{address, number, reference, text};
+use crate::error::{invalid, not_found_as_invalid};
 use crate::http::Params;
-use crate::language::tr;
-use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
+use crate::wallet::dialog::{Dialog, FormResult, Intent};
 use crate::wallet::{home, request};
 
 fn payment_fields(assets: Vec<(String, String)>) -> [Field; 4] {
@@ -23,17 +27,6 @@ fn payment_fields(assets: Vec<(String, String)>) -> [Field; 4] {
         memo,
         reference(),
     ]
-}
-
-/// Checks that the caller may start a decision, and explains what happens to it.
-pub(super) async fn about_decision(form: &Dialog<'_>) -> Result<&'static str> {
-    if form.chain.association().await?.since_ms.is_some() {
-        return Ok(
-            "This becomes a proposal, which costs a deposit and needs two thirds of the seats.",
-        );
-    }
-    form.visit.require(Audience::Governance)?;
-    Ok("This drafts a decision, which takes effect once enough council members have signed it.")
 }
 
 pub(super) async fn send(form: &mut Dialog<'_>) -> FormResult {
@@ -129,137 +122,6 @@ pub(super) async fn sign_in_to_explorer(form: &mut Dialog<'_>) -> FormResult {
         [Field::new("textarea", "challenge", "Challenge")],
     )?;
     Ok(Intent::Show(home::sign_in(form.key, challenge.text())?))
-}
-
-pub(super) async fn admit_member(form: &mut Dialog<'_>) -> FormResult {
-    let roles = [
-        ("merchant", "Merchant"),
-        ("gateway", "Gateway"),
-        ("arbiter", "Arbiter"),
-        ("market_maker", "Market maker"),
-        ("broker", "Broker"),
-        ("holder", "Holder of WMALL"),
-        ("community", "Community"),
-    ];
-    let deposit = number("amount", "Required deposit in POINT").optional();
-    let fields = [
-        address("account", "Address"),
-        text("name", "Name"),
-        Field::select("role", "Role", roles),
-        deposit,
-    ];
-    let [account, name, role, deposit] =
-        form.ask("Admit a member", about_decision(form).await?, fields)?;
-
-    let deposit = deposit.filled().map_or(Ok(0), Input::point)?;
-    let roles = vec![role.choice()?];
-    Ok(Intent::Decide(
-        members::Act::Admit {
-            account: account.get()?,
-            name: name.get()?,
-            roles,
-            deposit,
-        }
-        .body(),
-    ))
-}
-
-pub(super) async fn set_status(form: &mut Dialog<'_>) -> FormResult {
-    let statuses = [
-        ("suspended", "Suspended"),
-        ("active", "Active"),
-        ("revoked", "Revoked"),
-    ];
-    let fields = [
-        Field::select("account", "Member", form.member_options(None)),
-        Field::select("status", "Status", statuses),
-    ];
-    let [account, status] =
-        form.ask("Set a member's status", about_decision(form).await?, fields)?;
-
-    Ok(Intent::Decide(
-        members::Act::SetStatus {
-            account: account.get()?,
-            status: status.choice()?,
-        }
-        .body(),
-    ))
-}
-
-pub(super) async fn set_parameter(form: &mut Dialog<'_>) -> FormResult {
-    let all = form.visit.rpc.module_parameters().await?;
-    let all = all
-        .iter()
-        .map(|found| (&found.name, tr!("{} (now {})", found.name, found.value)));
-    let value = number("value", "Value").hint("It applies from the next epoch.");
-    let fields = [Field::select("name", "Parameter", all), value];
-    let [name, value] = form.ask("Set a parameter", about_decision(form).await?, fields)?;
-
-    Ok(Intent::Decide(
-        council::Act::ModuleParameters(vec![(name.get()?, value.get()?)]).body(),
-    ))
-}
-
-pub(super) async fn review_decision(form: &mut Dialog<'_>) -> FormResult {
-    form.visit.require(Audience::Governance)?;
-    let about = "Open the file that another council member has sent you.";
-    let [decision] = form.ask("Review a decision", about, [file("Decision file")])?;
-    Ok(Intent::Cosign(
-        decode(&decision.file()).map_err(|_| invalid("this file is not a decision"))?,
-    ))
-}
-
-pub(super) async fn name_guardians(form: &mut Dialog<'_>) -> FormResult {
-    let about =
-        "If you lose your key, your guardians can replace it. You can object during the delay.";
-    let fields = [
-        address("accounts", "Addresses").hint("Separate them with spaces."),
-        number("threshold", "How many must agree").value(1),
-        number("days", "Delay in days").value(7),
-    ];
-    let [accounts, threshold, days] = form.ask("Name guardians", about, fields)?;
-
-    let accounts = accounts
-        .get::<String>()?
-        .split_whitespace()
-        .map(|address| address.parse().map_err(invalid))
-        .collect::<crate::error::Result<_>>()?;
-    let guardians = Guardians {
-        accounts,
-        threshold: threshold.get()?,
-        delay_s: days.get::<u32>()?.saturating_mul(86_400),
-    };
-    Ok(Intent::Act(recovery::Act::SetGuardians(guardians).body()))
-}
-
-pub(super) async fn recover_account(form: &mut Dialog<'_>) -> FormResult {
-    let about = "As a guardian, confirm in person that the owner asks for this. The new key gets the whole account.";
-    let [account, key] = form.ask(
-        "Recover an account",
-        about,
-        [
-            address("account", "Address"),
-            address("key", "New public key").hint("It starts with wmallpk1."),
-        ],
-    )?;
-
-    let key = wmall_chain_api::parse_public_key(&key.get::<String>()?).map_err(invalid)?;
-    Ok(Intent::Act(
-        recovery::Act::Recover {
-            account: account.get()?,
-            key,
-        }
-        .body(),
-    ))
-}
-
-pub(super) async fn keep_my_key(form: &mut Dialog<'_>) -> FormResult {
-    let [] = form.ask(
-        "Keep my key",
-        "This cancels all requests to replace your key.",
-        [],
-    )?;
-    Ok(Intent::Act(recovery::Act::Object.body()))
 }
 
 pub(super) async fn grant_allowance(form: &mut Dialog<'_>) -> FormResult {

@@ -1,29 +1,27 @@
 //! Forms for orders and shops.
 
+mod shop;
+
 use std::sync::LazyLock;
 
-use wmall_chain_api::{AddressSecret, show_amount};
-use wmall_chain_runtime::mall::{
-    self, Act, OrderDetails, Query, Report, STAKE, Shop, StockChange, Target, Terms, Units,
-};
-use wmall_chain_runtime::wmall::WMALL_DECIMALS;
+use wmall_chain_runtime::mall::{self, Act, OrderDetails, Units};
 use wmall_client::PayWith;
 use wmall_pages::{Cell, Field};
-use wmall_proto::BucketName;
 use wmall_runtime::clock::now_ms;
-use wmall_till::{DecimalMark, FileOptions};
 
-use super::fields::{file, file_format, file_options, number, text};
+pub(super) use self::shop::{
+    bid, buy_report, change_stock, change_terms, close_shop, delist, list_product, open_shop,
+    upload_catalogue, withdraw_stake,
+};
+use super::fields::{number, text};
 use crate::cells;
 use crate::error::{Result, invalid, not_found_as_invalid};
 use crate::language::tr;
 use crate::names::point;
 use crate::pages::mall::orders::{charge_facts, find, products};
-use crate::wallet::actions::{ActionPlan, Review};
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
 use crate::wallet::mall::cart;
 use crate::wallet::mall::checkout::Checkout;
-use crate::wallet::mall::import::{CatalogueImport, as_file};
 
 /// The value of the payment option "All my points".
 const ALL_POINTS: &str = "*";
@@ -448,274 +446,6 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> FormResult {
         },
     )
     .await
-}
-
-pub(super) async fn open_shop(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.key.account();
-    let shop: Option<Shop> = form.visit.mall(Query::Shop(merchant)).await?;
-    let current =
-        |Shop { stake, terms, .. }| (stake, terms.address_bucket, terms.referral_bps, terms.earn);
-    let (staked, bucket, referral, earn) = shop.map(current).unwrap_or_default();
-    let decimals = form
-        .visit
-        .names
-        .programs
-        .get(&merchant)
-        .map_or(0, |program| program.decimals);
-
-    let hint = "Buyers store their encrypted addresses in it. Without one, you take no addresses.";
-    let fields = [
-        text("address_bucket", "Bucket for addresses")
-            .optional()
-            .value(bucket)
-            .hint(hint),
-        number("referral", "Referral commission in percent").value(show_amount(referral.into(), 2)),
-        number("earn", "Your points earned per POINT").value(show_amount(earn, decimals)),
-    ];
-    let about = "Opening a shop pays its stake in POINT. Open orders keep the terms under which they were placed.";
-    let [bucket, referral, earn] = form.ask("Terms of the shop", about, fields)?;
-
-    let earn = match earn.units(8)? {
-        0 => 0,
-        _ => earn.units(
-            form.chain
-                .points(&merchant)
-                .await
-                .map_err(not_found_as_invalid)?
-                .decimals,
-        )?,
-    };
-    let referral_bps = referral.percent()?;
-    let address_bucket = bucket
-        .optional::<BucketName>()?
-        .map(|bucket| bucket.to_string())
-        .unwrap_or_default();
-
-    form.facts.extend([
-        (
-            "stake_to_pay",
-            cells::point(form.chain.parameter(&STAKE).await?.saturating_sub(staked)),
-        ),
-        (
-            "referral_commission",
-            Cell::text(crate::words::percent(referral_bps.into())),
-        ),
-        (
-            "earned_per_point",
-            Cell::text(form.visit.names.points(&merchant, earn)),
-        ),
-        ("address_bucket", cells::words(&address_bucket)),
-    ]);
-
-    let address_key = AddressSecret::of(form.key).public();
-    Ok(Intent::Act(
-        Act::Open(Terms {
-            address_key,
-            address_bucket,
-            referral_bps,
-            earn,
-        })
-        .body(),
-    ))
-}
-
-pub(super) async fn change_terms(form: &mut Dialog<'_>) -> FormResult {
-    open_shop(form).await
-}
-
-pub(super) async fn close_shop(form: &mut Dialog<'_>) -> FormResult {
-    let [] = form.ask(
-        "Close the shop",
-        "It takes no new orders. Open orders continue.",
-        [],
-    )?;
-    Ok(Intent::Act(Act::Close.body()))
-}
-
-pub(super) async fn withdraw_stake(form: &mut Dialog<'_>) -> FormResult {
-    let [] = form.ask(
-        "Withdraw the stake",
-        "The shop must have no open orders.",
-        [],
-    )?;
-    Ok(Intent::Act(Act::Unstake.body()))
-}
-
-pub(super) async fn list_product(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let sku = form.field(text("sku", "SKU"));
-    let fields = [
-        text("name", "Name").hint("A new product needs a name and a price."),
-        number("price", "Price in POINT"),
-        number("stock", "Units on hand"),
-        text("category", "Category"),
-        text("product", "Product code")
-            .hint("Variants of one product share it. By default it is the SKU."),
-        text("variant", "Variant"),
-        text("limit", "Limit per buyer"),
-        number("return_days", "Return period in days"),
-        text("attributes", "Attributes").hint("Such as colour=red; material=clay"),
-        Field::new("textarea", "description", "Description"),
-        text("image", "CID of an image"),
-        bucket(),
-    ];
-    let [columns @ .., bucket] = form.ask(
-        "List or change a product",
-        "An empty field changes nothing.",
-        fields.map(Field::optional),
-    )?;
-
-    let file = as_file(&Vec::from_iter(
-        [sku]
-            .iter()
-            .chain(&columns)
-            .map(|input| (input.name, input.text())),
-    ))?;
-    let mut options = FileOptions::default();
-    options.decimal = Some(DecimalMark::Point);
-    let (import, summary, facts) = CatalogueImport::prepare(
-        form.visit,
-        &merchant,
-        file,
-        Default::default(),
-        options,
-        bucket.optional()?,
-    )
-    .await?;
-
-    Ok(Intent::Import(Review {
-        summary,
-        facts,
-        plan: ActionPlan::Catalogue(import.into()),
-    }))
-}
-
-pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let about = "A CSV or xlsx file with the columns sku, name, price and stock, and one row per variant. Products that it \
-                 does not name stay listed.";
-    let columns = text("columns", "Other column names")
-        .optional()
-        .hint("Such as sku=stock_code,name=title");
-    let [mark, encoding, sheet] = file_format();
-    let fields = [file("Catalogue"), columns, bucket(), mark, encoding, sheet];
-    let [catalogue, columns, bucket, format @ ..] =
-        form.ask("Upload a catalogue", about, fields)?;
-
-    let columns = columns.optional()?.unwrap_or_default();
-    let options = file_options(format)?;
-    let (import, summary, facts) = CatalogueImport::prepare(
-        form.visit,
-        &merchant,
-        catalogue.file(),
-        columns,
-        options,
-        bucket.optional()?,
-    )
-    .await?;
-
-    Ok(Intent::Import(Review {
-        summary,
-        facts,
-        plan: ActionPlan::Catalogue(import.into()),
-    }))
-}
-
-pub(super) async fn change_stock(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let changes = [
-        ("add", "Add"),
-        ("remove", "Write off"),
-        ("set", "Set the units on hand"),
-    ];
-    let fields = [
-        text("sku", "SKU"),
-        Field::select("change", "Change", changes),
-        number("units", "Units"),
-    ];
-    let [sku, change, units] = form.ask("Change the stock", "", fields)?;
-
-    let change = match change.text() {
-        "add" => StockChange::Add(units.get()?),
-        "remove" => StockChange::Remove(units.get()?),
-        "set" => StockChange::Set(units.get()?),
-        _ => return Err(invalid("choose a change").into()),
-    };
-    Ok(Intent::Act(
-        Act::Stock {
-            merchant,
-            sku: sku.get()?,
-            change,
-            reference: form.reference(),
-        }
-        .body(),
-    ))
-}
-
-pub(super) async fn delist(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let [sku] = form.ask(
-        "Delist a variant",
-        "Open orders are not affected.",
-        [text("sku", "SKU")],
-    )?;
-
-    Ok(Intent::Act(
-        Act::Delist {
-            merchant,
-            skus: vec![sku.get()?],
-        }
-        .body(),
-    ))
-}
-
-pub(super) async fn bid(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let keyword = text("keyword", "Keyword")
-        .optional()
-        .hint("Without one, the bid is for a banner.");
-    let about = "The bid is for the next period. You can raise it, but not lower or withdraw it.";
-    let fields = [
-        text("product", "Product code"),
-        keyword,
-        number("amount", "Bid in WMALL"),
-    ];
-    let [product, keyword, amount] = form.ask("Bid for advertising", about, fields)?;
-
-    let target = keyword.optional()?.map_or(Target::Banner, Target::Keyword);
-    let units = amount.units(WMALL_DECIMALS)?;
-    Ok(Intent::Act(
-        Act::Bid {
-            merchant,
-            target,
-            product: product.get()?,
-            units,
-        }
-        .body(),
-    ))
-}
-
-pub(super) async fn buy_report(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let until_ms = form.hidden("report")?;
-    let [] = form.ask("Buy a market report", "", [])?;
-
-    let offered: Vec<Report> = form
-        .visit
-        .mall(Query::Reports {
-            merchant,
-            at_ms: until_ms,
-        })
-        .await?;
-    let limit = offered.first().map_or(0, |report| report.price);
-    Ok(Intent::Act(
-        Act::BuyReport {
-            merchant,
-            until_ms,
-            limit,
-        }
-        .body(),
-    ))
 }
 
 async fn refund(

@@ -1,0 +1,60 @@
+//! Converts the module's state when the protocol is upgraded.
+
+use super::{enforce_status, member, update_staff_permits};
+use crate::modules::core::members::freezes;
+use crate::modules::core::members::state::{ROSTER, Status};
+use crate::modules::prelude::*;
+
+/// A step that applies the rules of protocol 4 or 5 to the existing members.
+#[derive(Encode, Decode)]
+pub(crate) enum Migration {
+    /// A page of members, from this id on.
+    Members { from: u32 },
+    /// The staff of one suspended member.
+    Staff(AccountId),
+    /// The freezes of a page of members, from this id on.
+    Freezes { from: u32 },
+}
+
+pub(in crate::modules::core::members) fn migrate(
+    context: &mut Context<'_, '_>,
+    step: Migration,
+) -> Outcome {
+    let from = match step {
+        Migration::Members { from } => from,
+        Migration::Freezes { from } => return migrate_freezes(context, from),
+        Migration::Staff(account) => {
+            return update_staff_permits(context, &member(context, &account)?);
+        }
+    };
+
+    let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
+    if page.len() == PAGE {
+        context.schedule_system(
+            context.time,
+            encode(&Migration::Members {
+                from: from.saturating_add(PAGE as u32),
+            }),
+        );
+    }
+
+    page.into_iter().try_for_each(|(_, account)| {
+        let member = member(context, &account)?;
+        if member.status == Status::Suspended {
+            context.schedule_system(context.time, encode(&Migration::Staff(account)));
+        }
+        enforce_status(context, &member)
+    })
+}
+
+fn migrate_freezes(context: &mut Context<'_, '_>, from: u32) -> Outcome {
+    let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
+    if page.len() == PAGE {
+        let from = from.saturating_add(PAGE as u32);
+        context.schedule_system(context.time, encode(&Migration::Freezes { from }));
+    }
+
+    page.iter().try_for_each(|(_, account)| {
+        freezes::migrate_suspension(context, &member(context, account)?)
+    })
+}

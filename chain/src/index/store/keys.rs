@@ -1,0 +1,62 @@
+//! The layout of the index: its key prefixes, and the keys of each kind of entry.
+
+use wmall_chain_api::{PlaceView, Subject};
+use wmall_ledger::{AccountId, AssetId, TransactionId};
+
+/// The key prefix of the entries by transaction id.
+const TRANSACTIONS: u8 = b't';
+
+/// The key prefix of the transactions by account.
+pub(super) const ACCOUNTS: u8 = b'A';
+
+/// The key prefix of the entries by topic.
+const TOPICS: u8 = b'r';
+
+/// The key prefix of the scheduled actions by account.
+const SCHEDULED: u8 = b's';
+
+/// The key of the indexed block range.
+pub(super) const BLOCKS: &[u8] = b"C";
+
+/// The prefix of the accounts that have received an asset. These entries outlast their blocks.
+pub(super) const RECIPIENTS: u8 = b'H';
+
+/// The key of the first block whose recipients are indexed. An index written by release 0.2.0 has
+/// no recipients.
+pub(super) const RECIPIENTS_FROM: &[u8] = b"h";
+
+pub(super) fn transaction_key(id: &TransactionId) -> Vec<u8> {
+    [&[TRANSACTIONS][..], &id.0].concat()
+}
+
+/// Returns the key prefix for an account or topic. Topics can have any length, so they are hashed.
+pub(super) fn subject_key(subject: &Subject) -> Vec<u8> {
+    match subject {
+        // The state identifies an account by this prefix, and the index must agree with the state.
+        Subject::Account(id) => [&[ACCOUNTS][..], &AccountId(id.0).prefix()].concat(),
+        Subject::Scheduled(id) => [&[SCHEDULED][..], &AccountId(id.0).prefix()].concat(),
+        Subject::Topic(topic) => {
+            [&[TOPICS][..], blake3::hash(topic.as_bytes()).as_bytes()].concat()
+        }
+    }
+}
+
+pub(super) fn position_key(subject: &Subject, place: PlaceView) -> Vec<u8> {
+    let mut key = subject_key(subject);
+    key.extend(place.height.to_be_bytes());
+    key.extend(place.index.to_be_bytes());
+    key
+}
+
+pub(super) fn position_from_key(key: &[u8]) -> Option<PlaceView> {
+    let (rest, index) = key.split_last_chunk::<4>()?;
+    let (_, height) = rest.split_last_chunk::<8>()?;
+    Some(PlaceView {
+        height: u64::from_be_bytes(*height),
+        index: u32::from_be_bytes(*index),
+    })
+}
+
+pub(super) fn recipients_key(asset: AssetId, account: &[u8]) -> Vec<u8> {
+    [&[RECIPIENTS][..], &asset.0.to_be_bytes(), account].concat()
+}

@@ -1,0 +1,58 @@
+//! Converts an index that an earlier release wrote.
+
+use wmall_chain_api::{Feed, PlaceView};
+use wmall_kv::{Changes, Store, StoreError};
+use wmall_ledger::{AccountId, encode};
+
+use super::keys::{ACCOUNTS, BLOCKS, position_from_key};
+use crate::index::feeds;
+use crate::index::feeds::{AFTER_SCHEDULED, Deltas};
+
+/// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
+/// finds no range under its own key rebuilds the index.
+const LEGACY_ACCOUNTS: u8 = b'a';
+
+const LEGACY_BLOCKS: &[u8] = b"b";
+
+/// Number of keys that are migrated in one write.
+const MIGRATED_KEYS: usize = 10_000;
+
+/// Rewrites the account keys of a format 2 index. It continues where it stopped if it is interrupted.
+pub(super) fn migrate(store: &dyn Store) -> Result<(), StoreError> {
+    let Some(blocks) = store.get(LEGACY_BLOCKS)? else {
+        return Ok(());
+    };
+
+    let mut after = None;
+    loop {
+        let page = store.scan(&[LEGACY_ACCOUNTS], after.as_deref(), MIGRATED_KEYS)?;
+        let Some((last, _)) = page.last() else { break };
+        after = Some(last.clone());
+
+        let mut changes = Changes::new();
+        for (key, value) in page {
+            if let Some((prefix, place)) = key.get(1..17).zip(key.get(33..)) {
+                changes.insert([&[ACCOUNTS], prefix, place].concat(), Some(value));
+            }
+            if let Some((id, place)) = key
+                .get(1..)
+                .and_then(<[u8]>::first_chunk)
+                .zip(position_from_key(&key))
+            {
+                let feed = feeds::prefix(Feed::Account(AccountId(*id).into()));
+                let index = place.index | AFTER_SCHEDULED;
+                changes.insert(
+                    feeds::key(&feed, PlaceView { index, ..place }),
+                    Some(encode(&Deltas::new())),
+                );
+            }
+            changes.insert(key, None);
+        }
+        store.apply(&changes)?;
+    }
+
+    store.apply(&Changes::from([
+        (LEGACY_BLOCKS.to_vec(), None),
+        (BLOCKS.to_vec(), Some(blocks)),
+    ]))
+}

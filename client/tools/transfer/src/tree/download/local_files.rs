@@ -1,0 +1,80 @@
+//! Creates, renames and removes files below a directory without following symbolic links.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::Path;
+
+use rustix::fs::{AtFlags, Mode, OFlags};
+use rustix::io::Errno;
+use wmall_runtime::key_material::protect;
+
+use crate::part_file::PartFile;
+
+fn unlink(root: &Path, path: &str, flags: AtFlags) -> io::Result<()> {
+    let (directory, name) = open_parent(root, path, false)?;
+    Ok(rustix::fs::unlinkat(directory, name, flags)?)
+}
+
+fn remove_empty_parents(root: &Path, mut path: &str) {
+    while let Some((parent, _)) = path.rsplit_once('/')
+        && unlink(root, parent, AtFlags::REMOVEDIR).is_ok()
+    {
+        path = parent;
+    }
+}
+
+pub(super) fn remove(root: &Path, path: &str) -> io::Result<()> {
+    unlink(root, path, AtFlags::empty()).map(|()| remove_empty_parents(root, path))
+}
+
+pub(super) fn rename(root: &Path, from: &str, to: &str) -> io::Result<()> {
+    protect(&root.join(from))?;
+    let (old_directory, old) = open_parent(root, from, false)?;
+    let (new_directory, new) = open_parent(root, to, true)?;
+    if rustix::fs::statat(&new_directory, new, AtFlags::SYMLINK_NOFOLLOW).is_ok() {
+        return Err(io::Error::other(format!("{to:?} exists")));
+    }
+
+    rustix::fs::renameat(old_directory, old, new_directory, new)?;
+    remove_empty_parents(root, from);
+    Ok(())
+}
+
+/// Opens the directory that contains `path`, and returns it with the last component of the path.
+fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(OwnedFd, &'a str)> {
+    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let mut directory = rustix::fs::open(root, flags, Mode::empty())?;
+    let (parents, name) = path.rsplit_once('/').unwrap_or(("", path));
+
+    for part in parents.split_terminator('/') {
+        let open = || rustix::fs::openat(&directory, part, flags | OFlags::NOFOLLOW, Mode::empty());
+        let opened = match open() {
+            Err(Errno::NOENT) if create => {
+                match rustix::fs::mkdirat(&directory, part, Mode::from_raw_mode(0o777)) {
+                    Ok(()) | Err(Errno::EXIST) => open(),
+                    Err(error) => Err(error),
+                }
+            }
+            opened => opened,
+        };
+        directory = opened.map_err(|error| match error {
+            Errno::NOTDIR | Errno::LOOP => io::Error::other(format!(
+                "{part:?} is a file or a symbolic link, not a directory"
+            )),
+            other => other.into(),
+        })?;
+    }
+
+    Ok((directory, name))
+}
+
+pub(super) fn open_part(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
+    let (directory, name) = open_parent(root, path, true)?;
+    protect(&root.join(path))?;
+    let in_use = || {
+        io::Error::other(
+            "its .wmall-part file is in use by another download, or belongs to another user",
+        )
+    };
+    PartFile::open(directory, name.as_ref(), size)?.ok_or_else(in_use)
+}
