@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 /// How long clients count as active after a request.
 pub(crate) const CLIENT_ACTIVE_WINDOW: Duration = Duration::from_millis(200);
-/// While clients are active, a scrub or a fetch may work for one part in `SHARE` of the time.
+/// While clients are active, a scrub or backfill fetch is slowed by this factor: after working for
+/// some time, it pauses for `SHARE - 1` times as long.
 const SHARE: u32 = 4;
 /// Read size for fetching from a nearby peer while clients are active. It costs well under a millisecond of
 /// CPU on each side.
@@ -77,8 +78,9 @@ impl ForegroundLoad {
         }
     }
 
-    /// Returns how many pieces may be fetched concurrently: `most`, or one while clients are active. Even
-    /// throttled fetches would sometimes coincide and delay a client.
+    /// Returns how many pieces backfill may fetch concurrently: `most`, or one while clients are
+    /// active. Pauses alone would not be enough, because several fetches could still run at the
+    /// same moment and delay a client.
     pub(crate) fn max_fetches(&self, most: usize, now: Instant) -> usize {
         if self.is_busy(now) { 1 } else { most }
     }

@@ -120,7 +120,8 @@ impl GrantKeys {
     /// turn enforcement off or go back to an earlier key, as it does after a restore.
     async fn fetch_enforcement(&self) -> GrantEnforcement {
         let request = MetadataRequest::GrantKey { linearizable: true }.into();
-        // A slow or broken route to the leader must not delay a revocation.
+        // While waiting for the leader, also poll all metadata nodes for a newer key. A new key
+        // revokes the old grants, and a slow or broken route to the leader must not delay that.
         let meanwhile = async {
             loop {
                 tokio::time::sleep(TIMEOUT).await;

@@ -76,7 +76,7 @@ pub(crate) struct HeartbeatLoop {
     load: Arc<ForegroundLoad>,
     feed_position: u64,
     feed_epoch: u64,
-    /// Time from an upload's start until it is fenced, as reported by the metadata nodes.
+    /// How long after its start an upload may still commit, as reported by the metadata nodes.
     upload_grace_ms: u64,
     scan: Option<ReconcileScan>,
     /// Whether a scan of the staged pieces is due.
@@ -108,8 +108,10 @@ fn resume_position(positions: &[Option<(u64, u64)>]) -> (u64, u64) {
         .unwrap_or((0, UNKNOWN_EPOCH))
 }
 
-/// Caps an upload fence at the latest value that is plausible by this node's clock. A later reconciliation
-/// scan applies the full fence once the clocks agree.
+/// Limits the upload fence `before_ms` to this node's time minus the upload grace period, plus the
+/// allowed clock skew. This keeps a wrong clock elsewhere from expiring uploads early.
+///
+/// Once the clocks agree, a later reconciliation scan applies the uncapped fence.
 fn bounded_fence(before_ms: u64, upload_grace_ms: u64, now_ms: u64) -> u64 {
     let latest = now_ms
         .saturating_add(UPLOAD_SKEW_MS)
@@ -366,7 +368,9 @@ impl HeartbeatLoop {
             .replace(feed_epoch)
             .is_some_and(|epoch| epoch != feed_epoch)
         {
-            // The map update in this response is relative to a version from the previous epoch.
+            // The feed epoch has changed, as it does after a metadata restore. The map update in
+            // this response builds on a map version of the old epoch, so ignore it and request the
+            // full map next time.
             self.map.invalidate();
         } else {
             self.map.update(topology)?;
@@ -514,8 +518,11 @@ impl HeartbeatLoop {
         self.feed_epoch = epoch;
     }
 
-    /// Reports corrupt and missing pieces, which become repair tickets. Also reports the loss of unidentified
-    /// data, which marks the disk's slots dirty.
+    /// Reports corrupt and missing pieces to the metadata nodes, which open repair tickets for
+    /// them.
+    ///
+    /// Also reports if a disk has lost pieces without knowing which. Its slots are then marked
+    /// dirty, so that backfill checks all its placement groups.
     async fn report_disk_problems(&self) -> Result<(), RpcError> {
         for disk in self.disks.iter() {
             let Some(id) = disk.id() else { continue };

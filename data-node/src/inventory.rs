@@ -61,8 +61,8 @@ pub(crate) fn page(
 /// Returns whether a piece may belong to a manifest block, judging by its first bytes.
 ///
 /// An unreadable replica gives false, since other replicas can be checked. In an erasure-coded
-/// chunk only the first shard has these bytes, so that shard is ruled out only if it is intact and
-/// long enough.
+/// chunk only the first shard has the identifying bytes. If that shard is corrupt, or too short to
+/// hold them, the result is therefore true.
 fn is_block(store: &DiskStore, key: &PoolChunk, located: &PieceLocation) -> bool {
     let chunk_length = located.shard.map_or(located.length, |s| s.chunk_length);
     if !may_be_block(chunk_length) || !located.fits(0) {

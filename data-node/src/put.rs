@@ -203,8 +203,9 @@ impl PutHandler {
                 known: self.map.version(),
             };
             if let Response::Topology(reply) = self.metadata.call(&ask.into()).await? {
-                // After a restore, the leader must first read the revocations from this node's map.
-                // The heartbeat then brings the new map.
+                // A leader that was restored from a backup may lack certificate revocations that
+                // this node's map has. Keep the old map in that case, so that the leader can read
+                // them from it. A heartbeat brings the new map afterwards.
                 if !known.has_revocations_beyond(&reply) {
                     self.map.update(reply)?;
                 }
@@ -284,7 +285,8 @@ fn header_of(request: &PutRequest, shard: Option<Shard>) -> PieceHeader {
     }
 }
 
-/// Returns the number of receipts after which the remaining slots get only a grace period.
+/// Returns how many receipts a put waits for: a write quorum, or all of them with `Ack::All`. After
+/// that, the remaining slots get only a short grace period.
 fn receipts_wanted(request: &PutRequest, scheme: Scheme) -> usize {
     if request.ack == Ack::All {
         usize::MAX
@@ -457,8 +459,9 @@ fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), Rp
     }
 }
 
-/// Rejects an upload that is fenced, since it cannot commit, and one that starts too far in the future, since
-/// it would be fenced too late.
+/// Rejects an upload that started before the upload fence, since it can no longer commit. Also
+/// rejects a start time too far in the future, which would keep uncommitted pieces on the disk for
+/// too long.
 fn check_upload(disk: &DiskStore, request: &PutRequest, now_ms: u64) -> Result<(), RpcError> {
     let started = request.upload.started_ms();
     if started < disk.fenced_before_ms() {

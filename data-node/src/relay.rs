@@ -39,7 +39,8 @@ pub(crate) struct Relays {
     endpoint: Endpoint,
     /// The put's memory reservation, which every relay holds until it finishes.
     reservation: Arc<PutReservation>,
-    /// Time added to the grace period, to allow for the most distant relay target.
+    /// Extra time to wait for the remaining receipts once enough have arrived. It allows for the
+    /// network delay to the most distant relay target.
     allowance: Duration,
     progress: Progress,
     feeds: Vec<RelayFeed>,

@@ -29,8 +29,9 @@ use wmall_transport::{Holder, Reservation, Room};
 
 const MIB: u64 = 1 << 20;
 
-/// Maximum bytes that one principal's puts may have announced, counting both chunks and their shards. There
-/// is no limit across principals.
+/// Limit on the total size that one principal's concurrent puts may declare in their requests,
+/// including the shards that this node will encode from them. There is no limit on the sum over all
+/// principals.
 const MAX_ANNOUNCED_BYTES: u64 = 40 * MIB;
 /// Maximum announced bytes for the relayed puts of one primary. Larger than `MAX_ANNOUNCED_BYTES`, so that one client
 /// cannot use up the primary's whole allowance.
@@ -45,8 +46,8 @@ const RECEIVED_BUDGET: Bounds = Bounds {
 };
 /// Bytes of memory reserved at a time.
 pub(crate) const RESERVATION_STEP: usize = 256 << 10;
-/// How long a put waits for its principal's other puts to free up announced bytes, while no relay
-/// makes progress.
+/// How long a new put waits when its principal has reached the limit on announced bytes. The put
+/// does not time out while relays make progress, since they will free memory.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit on the total wait for announced bytes, even while relays make progress.
 const LONGEST_WAIT: Duration = Duration::from_secs(600);
@@ -78,8 +79,9 @@ struct PutQueue {
 pub(crate) struct PutBudget {
     announced: Room<Holder>,
     most_announced: u64,
-    /// True for relayed puts. One principal then represents many senders, so a slow put also yields to puts
-    /// of the same principal.
+    /// True if this is the budget for relayed puts. Their principal is the primary, which forwards
+    /// for many clients. A slow put is therefore rejected even if the only waiting puts have the
+    /// same principal.
     relayed: bool,
     arrived: Room<Holder>,
     queue: Mutex<PutQueue>,

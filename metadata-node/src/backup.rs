@@ -33,7 +33,7 @@ use wmall_state::State;
 /// Size in bytes of each read and send when streaming a snapshot.
 const STREAM_PART_BYTES: usize = 1 << 20;
 
-/// Writes and lists this member's snapshot files.
+/// Writes and lists this metadata node's snapshot files.
 pub(crate) struct Backups {
     pub(crate) member: String,
     pub(crate) snapshots: Arc<SnapshotFolder>,

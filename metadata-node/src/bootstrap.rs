@@ -19,7 +19,7 @@ use crate::config::Config;
 use crate::raft::{LogStore, NotAMember, hello_all};
 use crate::types::{Member, Raft};
 
-/// How long each round waits for responses.
+/// How long one attempt to contact the other initial metadata nodes waits for their responses.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(150);
 /// Interval between log messages about members that have not responded.

@@ -21,8 +21,9 @@ use crate::disk::{DiskStore, PieceHeader};
 
 /// How long a read may make no progress.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
-/// Placeholder upload id for backfilled pieces. Only committed chunks are backfilled, so the commit alone
-/// retains them.
+/// The upload id written into backfilled pieces, which belong to no upload. An upload id normally
+/// keeps a piece from being deleted before its commit; backfill needs no such protection, because
+/// it fetches only committed chunks.
 const BACKFILL_UPLOAD: UploadId = UploadId([0; 16]);
 
 /// The shards of a chunk, by slot.
@@ -76,7 +77,8 @@ impl Backfiller {
 
         let header = header(digest);
         let begun = Instant::now();
-        // The expected digest may only be known now, so check the local piece again.
+        // If the listing had no digest for this shard, rebuilding has just revealed it. Check
+        // whether the disk already holds a piece with that digest.
         if let Some(receipt) = receipt_if_stored(disk, header).await? {
             self.throttle(begun).await;
             return Ok((receipt, false));
@@ -294,7 +296,9 @@ impl Backfiller {
         }
 
         match self.compute(scheme, piece, shards, reconstruct_shard).await {
-            // One input is wrong although it matches its committed digest.
+            // The reconstruction failed verification, so an input shard is wrong even though it
+            // passed its own digest check. Read all shards, and look for a combination that yields
+            // the chunk.
             Err(error) if error.code == ErrorCode::Corrupt => {
                 let all = self.read_all_shards(scheme, piece).await?;
                 self.compute(scheme, piece, all, reconstruct_despite_wrong_shard)

@@ -9,13 +9,13 @@ use wmall_transport::progress::Progress;
 
 use crate::foreground::{CLIENT_ACTIVE_WINDOW, ForegroundLoad};
 
-/// Number of fetch permits per node. With 4 MiB chunks, they allow 32 MiB of memory for replicas and twice
-/// that for shards.
+/// Number of permits that all backfill fetches of a node share. With 4 MiB chunks, the fetches hold
+/// at most 32 MiB of memory when they copy replicas, and twice that when they rebuild shards.
 const NODE_PERMITS: usize = 8;
 /// Chunk bytes that one permit covers. Larger chunks take several permits.
 const BYTES_PER_PERMIT: u32 = 4 << 20;
-/// How long a fetch may hold its permits without progress, per permit. A hung disk must not
-/// block the other disks.
+/// How long a fetch may make no progress before it loses its permits, so that a hung disk does not
+/// block the other disks. The timeout is multiplied by the number of permits that the fetch holds.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns how many of the node's [`NODE_PERMITS`] permits it takes to fetch a chunk of `bytes`.

@@ -169,8 +169,8 @@ impl Backfiller {
                     // The group made progress, so reset its backoff.
                     backoff.remove(&group);
                 }
-                // Backs off from groups with unfetchable pieces, and from groups listed again in the same
-                // pass although they were fetched.
+                // Back off from a group if a fetch failed. Also back off if this pass has already
+                // handled the group and it is listed again, so that the pass does not loop on it.
                 if missed.contains(&group) || !is_new {
                     is_backoff_full |= !backoff.add(group, now);
                 }
@@ -198,10 +198,11 @@ impl Backfiller {
     ) -> Result<BatchOutcome, RpcError> {
         let mut filled = BatchOutcome::default();
         let mut after = None;
-        // Groups with failed fetches keep their dirty marks, without holding up the other groups.
+        // The failed fetches of each placement group. A group in this map is not reported as clean,
+        // but the other groups of the batch still are.
         let mut failed: BTreeMap<PgKey, FailedFetches> = BTreeMap::new();
-        // The epoch and log index of the first page, and the dirty groups that are not completely
-        // listed yet.
+        // Set from the first `ListMissing` response: its epoch and log index, and the dirty
+        // placement groups. A group is removed once all its missing pieces have been listed.
         let mut open: Option<((u64, u64), Vec<PgKey>)> = None;
 
         loop {
@@ -283,7 +284,8 @@ impl Backfiller {
     ) -> Result<(BTreeSet<PgKey>, Vec<(MissingPiece, bool)>), RpcError> {
         let (fetched, missed) = self.fetch_all(disk, pieces).await?;
 
-        // If the slot has moved meanwhile, the piece stays staged until the next reconciliation scan.
+        // Below, a piece is marked live only if its replica set has not changed since it was
+        // listed. Otherwise it stays staged until the next reconciliation scan.
         let known = self.map.get();
         let new = fetched
             .iter()

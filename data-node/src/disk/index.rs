@@ -55,8 +55,9 @@ pub(crate) struct Index {
     pub(crate) live_bytes: BTreeMap<u64, u64>,
     /// Segments whose live bytes have changed since the last batch.
     touched: BTreeSet<u64>,
-    /// Retention timestamps from stamps that precede their piece in the journal, because compaction moved the
-    /// piece. Only set during replay.
+    /// The retention timestamp and position of each stamp record that was replayed before its
+    /// piece. This order occurs when compaction has moved the piece to a later position. `None`
+    /// once replay has finished.
     early_stamps: Option<HashMap<PoolChunk, (u64, Position)>>,
     /// Segment and offset of the last indexed record.
     pub(crate) end: (u64, u64),
@@ -115,7 +116,7 @@ impl Index {
         ))
     }
 
-    /// Empties the index, and records that unidentified data was lost.
+    /// Empties the index, and sets the flag that the disk has lost pieces without knowing which.
     pub(crate) fn clear(&mut self) -> Result<(), StoreError> {
         self.reader.0.clear()?;
         (*self, _) = Self::load(self.reader.0.clone())?;
@@ -435,7 +436,8 @@ impl Index {
         );
     }
 
-    /// Sets or clears the flag that unidentified data was lost and the metadata nodes have not been told yet.
+    /// Sets or clears the data loss flag. The flag means that the disk has lost pieces without
+    /// knowing which, and has not told the metadata nodes yet.
     pub(crate) fn set_lost(&self, batch: &mut IndexBatch, lost: bool) {
         batch.0.insert(LOSS_KEY.to_vec(), lost.then(Vec::new));
     }

@@ -1,4 +1,5 @@
-//! Flushes the index on another thread. A flush makes seven syncs, and receipts depend on none of them.
+//! Flushes the index on a background thread. A flush syncs the disk seven times, and puts need not
+//! wait for it: a receipt requires only that the piece is durable in the journal.
 
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;

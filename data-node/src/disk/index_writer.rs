@@ -26,8 +26,9 @@ use super::stats::DiskStats;
 const BATCH: usize = 512;
 /// Interval between index flushes, which bounds how much of the journal the next start must replay.
 const FLUSH_EVERY: Duration = Duration::from_secs(5);
-/// Number of pieces at which periodic flushes stop and the database engine alone decides when to
-/// flush. In an index this large, every few flushes rewrite up to 64 MiB.
+/// Once the index has this many pieces, it is no longer flushed periodically, and the database
+/// engine decides when to flush. At this size, every few flushes make the engine rewrite up to 64
+/// MiB.
 const LARGE_INDEX_PIECES: u64 = 100_000;
 
 /// A piece's relocation by compaction.
@@ -389,8 +390,8 @@ impl IndexWriter {
         {
             let up_to = self.index.discard(&mut self.batch, key, held)?;
             self.queue_tombstone(*key, up_to);
-            // Report only after discarding: the chunk may have just been committed, and that commit found the
-            // piece present.
+            // Report the piece even though it was judged uncommitted. Its chunk may have been
+            // committed since, and that commit saw the piece as present, so it reported nothing.
             self.stats.add_corrupt(*key);
         }
         Ok(())

@@ -42,8 +42,9 @@ pub(super) fn replay(
     let mut has_covered = false;
     let mut is_covered_damaged = false;
 
-    // Damage and early stamps are stored only when the replay ends, so an interrupted full replay
-    // must start over.
+    // A replay from the start keeps two things in memory until it ends: the damage that it found,
+    // and stamps whose piece it has not reached yet. Mark the index as untrusted meanwhile, so that
+    // an interrupted replay starts over.
     if covered.is_none() {
         index.reader().set_trusted(false);
     }

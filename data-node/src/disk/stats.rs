@@ -19,8 +19,8 @@ use super::index::{Index, PieceCounts};
 /// Maximum number of corrupt or missing pieces queued for reporting. On overflow the disk sets its data loss
 /// flag, so that all its placement groups are rechecked.
 const MAX_CORRUPT: usize = 65_536;
-/// Maximum number of replaced shards to remember, and of disputed pieces to queue for reporting. Beyond this
-/// limit, only challenges detect a wrong shard.
+/// Size limit of both the `replaced` set and the `doubted` queue of `DiskStats`. A wrong shard that
+/// does not fit is detected only if the disk is challenged to prove that piece.
 const MAX_REPLACED: usize = 4096;
 /// Maximum number of requested but missing pieces queued for reporting; `MAX_REQUESTED_PER_CALLER` is the limit per
 /// caller. Further pieces are dropped until they are requested again.
@@ -44,7 +44,8 @@ pub(super) struct DiskStats {
     /// Set while the commit feed position is lost and all pieces are being reconciled with the metadata
     /// nodes.
     reconciling: AtomicBool,
-    /// Data loss flag: unidentified data was lost, and the metadata nodes have not been told yet.
+    /// Set while the disk has lost pieces without knowing which, and has not told the metadata
+    /// nodes yet.
     lost: AtomicBool,
     corrupt: Mutex<Vec<PoolChunk>>,
     /// Shards that replaced a different shard for which a receipt had been issued.

@@ -140,7 +140,8 @@ impl DiskStore {
         let lock = FolderLock::acquire(&config.path)?;
         let (index, replay_from) = Index::open(&config.path.join("index"))?;
 
-        // Compacting the index writes new tables before it deletes the old ones.
+        // Keep extra space free for the index database, whose compaction writes new tables before
+        // it deletes the old ones.
         let index_reserve = (config.max_bytes >> 10).min(256 << 20);
         let disk = RealDisk::open(config.path.join("segments"))?
             .keeping_free(RESERVED_FREE_BYTES + index_reserve);

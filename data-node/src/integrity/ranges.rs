@@ -288,7 +288,8 @@ impl RangeComparer {
             };
             match self.metadata.call(&ask.into()).await? {
                 Response::PiecesKnown(mut known) => {
-                    // Only the heartbeat advances the fence, because it checks the fence against this node's clock.
+                    // Ignore the upload fence in this response. Only the heartbeat loop may advance
+                    // the fence, because it first checks the value against this node's clock.
                     known.fenced_before_ms = 0;
                     disk.reconcile(surplus, known);
                 }

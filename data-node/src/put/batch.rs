@@ -212,7 +212,8 @@ impl PutHandler {
     }
 }
 
-/// Writes the new pieces with one append. A piece that the disk already stores takes the path of a single put.
+/// Writes all pieces that are new to the disk with one journal append. A piece that the disk
+/// already stores is passed to `write`, as in a single put.
 async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> PieceResults {
     let mut write_guards = Vec::new();
     let is_new = |(_, piece): &(PieceId, NewPiece)| {

@@ -6,7 +6,7 @@ use wmall_proto::rpc::{DataRequest, MetadataRequest, Request};
 /// The read grants or the proof of possession that a caller presents with a request.
 #[derive(Default)]
 pub(super) struct AccessProofs {
-    /// One pass per chunk of the request.
+    /// One read grant for each chunk of the request, in order.
     pub(super) passes: Vec<Pass>,
     /// For a claim, the proof that the caller has the piece.
     pub(super) possession: Option<[u8; 32]>,

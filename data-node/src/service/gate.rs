@@ -31,8 +31,8 @@ impl Service {
             DataRequest::ClaimPiece(claim) => {
                 return self.admit_claim(caller, claim, proofs.possession).await;
             }
-            // The sender of a put already has the bytes. The role table denies `Challenge` and
-            // `ListPieces` to users.
+            // A put needs no read grant, because its sender already has the bytes. `Challenge` and
+            // `ListPieces` need none, because users' roles may not call them at all.
             DataRequest::Put(_)
             | DataRequest::PutBatch(_)
             | DataRequest::Challenge(_)

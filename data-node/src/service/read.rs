@@ -149,7 +149,8 @@ impl Service {
         Ok(())
     }
 
-    /// Returns the leaf that contains an offset, with its proof. The tree is not stored, so the whole piece is read.
+    /// Returns the Merkle leaf of a piece that contains the requested offset, with the leaf's
+    /// proof. The Merkle tree is not stored, so the whole piece is read to compute it.
     pub(super) async fn read_leaf(
         &self,
         holder: &Holder,

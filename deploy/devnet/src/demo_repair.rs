@@ -17,8 +17,8 @@ use crate::error::DevnetError;
 use crate::plan::UpOptions;
 
 const DISK_BYTES: u64 = 256 << 20;
-/// Size of the uploaded file. Three replicas fill four disks to a ratio of 0.54, and three disks to
-/// 0.72.
+/// Size of the uploaded file. Its three replicas fill 54% of the four disks. Once a node is lost,
+/// they fill 72% of the remaining three, which raises the capacity alarm.
 const CONTENT_BYTES: usize = 161 << 20;
 const TIMEOUT: Duration = Duration::from_secs(120);
 

@@ -23,7 +23,8 @@ const PARAMETERS: [(&str, &str, u64); 11] = [
     ("mall", "report_period_s", 120),
 ];
 
-/// The WMALL that each merchant gets from the early financing.
+/// The amount of WMALL that the operator transfers to each merchant, out of the allocation for
+/// early financing.
 const STAKE: u64 = 1_000_000 * ONE_WMALL;
 
 pub(crate) fn add_parameters(sections: &mut Sections) {

@@ -29,7 +29,8 @@ pub fn write_cluster(
     let layout = Layout::new(&root);
     let cluster = ClusterId(wmall_runtime::random::bytes());
 
-    // The CA may have been moved offline. If it is here, `create_authority` rejects the directory.
+    // Do not overwrite an existing cluster. `create_authority` detects one by its CA key, but that
+    // key may have been moved offline, so also look for node and identity directories.
     if !root.join("ca/ca.key").exists() {
         crate::layout::require_unused(
             nodes

@@ -139,7 +139,8 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
             .map(|(key, (name, ..))| admit(key, name, Role::Merchant)),
     );
 
-    // Each decision has its own nonce lane, so a validator that lags cannot report a stale nonce.
+    // Send each decision in a separate nonce lane. In a shared lane, a validator that has not yet
+    // executed the previous decision would report a nonce that is already used.
     for (lane, body) in (1..MAX_LANES as u8).zip(decisions) {
         decide(&chain, &council, body, lane).await?;
     }

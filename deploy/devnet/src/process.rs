@@ -95,7 +95,9 @@ fn is_gone(pid: u32, config: &Path) -> bool {
 
     // The main thread may exit before the others, which keep the files open.
     let threads = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-    // Use a single read of the command line: it can become empty at any moment, while files are still open.
+    // The process is gone if it is a zombie without other threads, or if another program has reused
+    // its pid. An empty command line proves neither, since files may still be open. Both tests of
+    // `line` use the same read, because it can become empty at any moment.
     (matches!(state, Some('Z' | 'X')) && threads <= 1)
         || (!line.is_empty() && !has_argument(&line, config))
 }

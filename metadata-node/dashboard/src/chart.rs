@@ -52,8 +52,9 @@ pub(crate) fn ratio(history: &[(u64, u64)], status: &ClusterStatus) -> String {
         ))
     });
 
-    // Aim the line at the next threshold on its forecast date, because that date takes lifecycle
-    // rules into account.
+    // Compute the ratio at the chart's right edge. The line is drawn through the next capacity
+    // threshold at its forecast date, because that date, unlike the plain growth rate, takes
+    // lifecycle rules into account.
     let end = forecast.as_ref().map(|forecast| {
         let next = forecast
             .crossings

@@ -14,7 +14,8 @@ use crate::{render, word};
 const MAX_LABELS: usize = 14;
 /// The width of a bar in pixels, unless the map is dense.
 const BAR_WIDTH: usize = 14;
-/// The total width in pixels of all bars in a dense map.
+/// The width in pixels that the bars of all disks share. With many disks, each bar is narrowed to
+/// fit, down to 2 pixels.
 const DENSE_WIDTH: usize = 2400;
 
 struct DiskBar {

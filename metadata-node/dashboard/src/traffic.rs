@@ -43,7 +43,7 @@ impl Traffic {
     }
 }
 
-/// Returns the intervals between readings.
+/// Computes the throughput and latency between each pair of consecutive counter readings.
 pub(crate) fn intervals(readings: &[Traffic]) -> Vec<Activity> {
     readings
         .windows(2)

@@ -65,7 +65,8 @@ pub struct Holdings<'a> {
     pub piece_bytes: u64,
     pub dead_bytes: u64,
     pub condemned_grace_ms: u64,
-    /// When the upload fence will have passed all present uploads. `None` while deletion is suspended.
+    /// The time by which every upload that is now in progress will have expired, so that its
+    /// uncommitted pieces can be deleted. `None` while deletion is suspended.
     pub fenced_by_ms: Option<u64>,
 }
 

@@ -106,8 +106,9 @@ fn unavailable_slots(cause: &str, status: &ClusterStatus) -> Option<u64> {
 
 /// Whether the hardware finding `cause` can explain the finding `code`.
 ///
-/// An unavailable disk without slots still reduces capacity. Such a disk explains missing pieces
-/// only while slots are moving and no other hardware has failed.
+/// A failed disk that holds no slots still reduces capacity, so it can explain a capacity finding.
+/// It explains a finding about chunks only if repair is still moving slots, and no other kind of
+/// hardware failure is present.
 fn hardware_explains(cause: &str, code: &str, status: &ClusterStatus) -> bool {
     let failures = || {
         HARDWARE

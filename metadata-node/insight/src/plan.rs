@@ -203,7 +203,8 @@ impl SimulatedCluster {
                 .is_none_or(|fact| fact.state == DiskState::Down)
         };
         for group in groups.iter_mut().filter(|_| !lost.is_empty()) {
-            // A node that is only suspect is expected back.
+            // Count the pieces that survive. Pieces on a node that is unresponsive but not yet
+            // marked down count as live, because the node is expected to return.
             let mut live_pieces = 0;
             for slot in &mut group.slots {
                 let has_arrived = !slot.arriving || slot.sources.is_empty();
@@ -397,7 +398,8 @@ impl SimulatedCluster {
             fact.state = DiskState::Up;
         }
 
-        // The buckets' moves have changed the disks' free space.
+        // The simulated bucket moves have changed how many bytes each disk holds, so recompute its
+        // free space.
         for (id, load) in bytes_by_disk(&settled) {
             if let Some((fact, disk)) = settled
                 .disks
@@ -494,7 +496,8 @@ pub fn plan(
     let space = Space {
         disks: &disks,
         pools: &pools,
-        // A shortage of nodes must not be reported as a crossed capacity threshold.
+        // Use `running_capacity`, because `capacity` treats a cluster with too few nodes as full,
+        // and the forecast would then report every threshold as reached.
         report: &running_capacity(&disks, &pools),
     };
     let forecast = inventory

@@ -217,7 +217,8 @@ impl MirrorLag {
             max_lag_ms: mirror.max_lag_ms,
         });
 
-        // A mirror within the cluster reports for both its buckets.
+        // A mirror between two buckets of this cluster is listed once for each bucket, so remove
+        // the duplicate.
         let mut all = Vec::from_iter(lags);
         all.sort_by(|one, other| one.name.cmp(&other.name));
         all.dedup_by(|one, other| one.name == other.name);

@@ -13,7 +13,8 @@ use crate::language::translation;
 use crate::survey::Survey;
 use crate::{tr, words};
 
-/// Maximum number of subjects for which a step is repeated.
+/// A remedy such as "restart NODE" is listed once per affected node, disk or job, for at most this
+/// many of them.
 const MAX_REPEATS: usize = 3;
 
 /// One step towards removing a cause.
@@ -56,9 +57,10 @@ fn could_serve(node: &NodeStatus) -> bool {
     node.state == NodeState::Up && node.disks.iter().any(is_healthy)
 }
 
-/// Returns `undrain` commands for the drained nodes and disks that could hold data again. With
-/// `lacks_only_nodes`, skips the disks of nodes that are already in service, because they add no
-/// node.
+/// Returns `undrain` commands for the drained nodes and disks that could hold data again.
+///
+/// `lacks_only_nodes` means that the cluster needs more nodes rather than more space. Drained disks
+/// of a node that is already in service do not help then, and are skipped.
 fn undrain_remedies(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remedy> {
     let helps =
         |node: &&NodeStatus| could_serve(node) && !(lacks_only_nodes && is_in_service(node));
@@ -95,7 +97,8 @@ pub(crate) fn would_lack_nodes(survey: &Survey) -> bool {
     has_too_few_nodes(survey, is_in_service)
 }
 
-/// Whether a non-empty pool needs more nodes than satisfy the predicate.
+/// Whether some non-empty pool needs more nodes for its scheme than there are nodes for which
+/// `is_usable` is true.
 fn has_too_few_nodes(
     Survey { status, work, .. }: &Survey,
     is_usable: fn(&NodeStatus) -> bool,
@@ -346,7 +349,9 @@ pub(crate) fn remedies(
         steps.push(general_advice(cause));
     }
 
-    // The advice of these findings has a step or a warning that the remedies of their causes lack.
+    // Normally only the root cause gets remedies. These findings also show their general advice
+    // when they are consequences, because it has a step or a warning that the cause's remedies
+    // lack.
     const OWN_ADVICE: [&str; 5] = [
         "WRITES_WAIT",
         "ARCHIVE_GAP",

@@ -49,7 +49,8 @@ pub struct LoadReading {
 }
 
 impl Activity {
-    /// Adds the figures that follow from the metadata node's readings at both ends of the interval.
+    /// Fills in the time, data growth, request rate and latencies, from the metadata node's
+    /// counters at the start (`old`) and the end (`new`) of the interval.
     pub fn between(self, old: &LoadReading, new: &LoadReading) -> Self {
         let seconds = new.at_ms.saturating_sub(old.at_ms).max(1) as f64 / 1e3;
         let requests = new.requests.saturating_sub(old.requests);
@@ -129,7 +130,8 @@ impl EndangeredTally {
         }
     }
 
-    /// Returns the worst buckets.
+    /// Returns up to `MAX_BUCKETS` buckets, those with the worst redundancy grade first. Within a
+    /// grade, buckets with archived blocks come first, and then those with more endangered bytes.
     pub fn finish(self) -> Vec<Endangered> {
         let mut all = Vec::from_iter(self.0.into_values());
         all.sort_by_key(|one| std::cmp::Reverse((one.grade, !one.heights.is_empty(), one.bytes)));

@@ -48,9 +48,13 @@ pub(crate) enum BudgetShare {
 }
 
 impl BudgetShare {
-    /// Returns the share for a move. Half of a disk's inbound budget is reserved for lost slots. A quarter of
-    /// the whole is reserved for those at margin zero, where one more failure loses data, so that they never
-    /// wait for other moves.
+    /// Returns how much of a disk's inbound budget a move may use. `margin` is the number of
+    /// further pieces that the placement group can lose.
+    ///
+    /// - Rebuilding a lost slot at margin zero may use all of it. One more failure would lose data,
+    ///   so such a move must never wait for less urgent ones.
+    /// - Rebuilding any other lost slot may use three quarters.
+    /// - All other moves may use half.
     pub(crate) fn of(reason: Reason, margin: usize) -> Self {
         match (reason, margin) {
             (Reason::Lost, 0) => Self::All,

@@ -136,9 +136,12 @@ fn level(overall: u64, held: u64) -> CapacityLevel {
     CapacityLevel::of(held).max(CapacityLevel::Danger)
 }
 
-/// Returns the capacity level. If it would stop writes, returns the lowest level that results from removing
-/// one node that a scheme cannot do without. A node that has or reports little free space thus stops no more
-/// writes than a missing one.
+/// Returns the cluster's capacity level, without letting a single full node stop all writes.
+///
+/// If a scheme needs every node, one node that has or reports little free space makes the whole
+/// cluster look full, although writes could go on if that node were missing. So when the level
+/// would stop writes, it is recomputed without each such indispensable node in turn, and the lowest
+/// result is returned.
 fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -> CapacityLevel {
     let all = level(overall, held);
     if all < CapacityLevel::WritesStopped {
@@ -327,9 +330,9 @@ impl<'a> UsableSpace<'a> {
     }
 }
 
-/// Returns the largest `n` for which `width` slots of `n` bytes each fit. A node holds at most `n` bytes and
-/// a zone at most `per_zone × n`. The capacity thus grows more slowly than the demand, so a binary search
-/// finds `n`.
+/// Returns the largest `n` for which `width` slots of `n` bytes each fit, when a node holds at most
+/// `n` bytes and a zone at most `per_zone × n`. If some `n` fits, every smaller one does too, so a
+/// binary search finds it.
 fn max_bytes_per_slot(zones: &SpaceByZone<'_>, width: usize) -> u128 {
     let mut low = 0u128;
     let mut high = u128::from(u64::MAX);

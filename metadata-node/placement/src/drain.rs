@@ -32,7 +32,8 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
         if disks.contains(disk) {
             fact.draining = true;
             fact.drain_paused = false;
-            // The slots of a suspect disk wait until it returns or is marked down, but they are not stuck.
+            // Treat an unresponsive disk as up. In a real drain its slots only wait until it
+            // returns or is marked down, so the preview must not count them as stuck.
             if fact.state == DiskState::Suspect {
                 fact.state = DiskState::Up;
             }

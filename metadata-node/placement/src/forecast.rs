@@ -255,7 +255,8 @@ pub fn nodes_to_add(
         return Some(Vec::new());
     }
 
-    // A missing node is best replaced in a zone that has lost all its nodes.
+    // If the cluster has too few nodes for a scheme, include the disks that are out of service. A
+    // zone that has lost all its nodes is then a candidate, and gets the first new node.
     let lacks_nodes = overall_ppm(&counting, pools) >= CapacityReport::NO_ROOM_PPM;
     let known = Vec::from_iter(disks.iter().filter(|disk| disk.counts || lacks_nodes));
     let added = hypothetical_nodes(&known, peer_bytes)?;

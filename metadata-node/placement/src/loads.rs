@@ -229,9 +229,11 @@ impl Loads {
         (self.share(pool, disk) / i128::from(TOLERANCE_DIVISOR)).max(i128::from(self.weight.max(1)))
     }
 
-    /// Returns whether `from` is above its fair share and `to` is below its own, each by more than half a
-    /// slot, and at least one of them is outside the tolerance. Such a move never has to be undone or passed
-    /// on.
+    /// Returns whether moving one slot brings both disks closer to their fair shares of the pool,
+    /// so that the slot never has to move again.
+    ///
+    /// This requires that `from` is more than half a slot above its share, that `to` is more than
+    /// half a slot below its share, and that at least one of them is outside the tolerance.
     pub(crate) fn is_direct(&self, pool: PoolId, from: &DiskFact, to: &DiskFact) -> bool {
         let slot = i128::from(self.weight.max(1));
         2 * self.excess(pool, from) > slot

@@ -35,8 +35,13 @@ pub struct Policy {
 
 /// A slot that needs to move.
 struct NeededMove<'a> {
-    /// Sort key, most urgent first: (not lost, margin, fatal loss combinations descending, reason, bytes
-    /// descending).
+    /// Sort key that puts the most urgent move first. It compares, in order:
+    ///
+    /// - whether the slot is not lost, so that lost slots come first
+    /// - how many more pieces the placement group can lose
+    /// - the number of combinations of failures that would lose data, highest first
+    /// - the reason for the move
+    /// - the slot's size, largest first
     rank: (bool, usize, Reverse<u128>, Reason, Reverse<u64>),
     group: &'a GroupFact,
     slot: usize,
@@ -99,9 +104,9 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
         }
     }
 
-    // Rebalance only when nothing else is pending, and not right after a disk went down, because its slots
-    // are about to move. A slot that waits while nothing is in flight may wait forever, so it does not block
-    // rebalancing.
+    // Rebalance only when no other move is planned or waiting, and not right after a disk went
+    // down, because its slots are about to move. There is one exception: if slots are waiting
+    // although no move is in progress, they may wait forever, and must not block rebalancing.
     let unsettled = |f: &DiskFact| f.state == DiskState::Down && planner.awaits_more_failures(f);
     let is_quiet = plan.is_at_rest() || (plan.moves.is_empty() && !snapshot.is_anything_arriving());
     if is_quiet && !snapshot.disks.values().any(unsettled) {
@@ -235,8 +240,9 @@ impl<'a> Planner<'a> {
             return Destination::Later;
         }
 
-        // With too few live pieces, the source may lack them too and the move may take long. Treat it as
-        // non-urgent.
+        // If the group has fewer live pieces than a read needs, the disks that its slots are moving
+        // from may lack the pieces too, and this move may take long. Give it only the budget of a
+        // non-urgent move.
         let part = if group.live_pieces() < group.needed {
             BudgetShare::Half
         } else {

@@ -13,13 +13,15 @@ pub(crate) const RECENT_MS: u64 = 30 * DAY_MS;
 pub struct Savings {
     /// Bytes that the stored objects will free, by days from now.
     stored: BTreeMap<u64, i64>,
-    /// Bytes that the recent objects free, by the age in days at which a rule acts. Future objects
-    /// are assumed to behave the same way.
+    /// Bytes that lifecycle rules free from the objects younger than `RECENT_MS`, keyed by the
+    /// object age in days at which the rule acts. The forecast assumes that future uploads behave
+    /// the same way.
     recent: BTreeMap<u64, i64>,
 }
 
 impl Savings {
-    /// Records that an object of `age_ms` frees `bytes` at the age `due_ms`.
+    /// Records that a lifecycle rule frees `bytes` when an object that is now `age_ms` old reaches
+    /// the age `due_ms`.
     pub fn add(&mut self, age_ms: u64, due_ms: u64, bytes: i64) {
         if age_ms < due_ms && due_ms / DAY_MS < HORIZON_DAYS {
             *self
@@ -44,7 +46,9 @@ impl Savings {
         }
     }
 
-    /// Yields the growth on each coming day, if uploads add `per_day` bytes and the recent objects arrived in `span_ms`.
+    /// Yields the net growth in bytes for each coming day: the `per_day` bytes that uploads add,
+    /// minus what lifecycle rules free. `span_ms` is the period over which the recent objects were
+    /// uploaded.
     pub(crate) fn daily_growth(&self, per_day: f64, span_ms: u64) -> impl Iterator<Item = f64> {
         let days = span_ms.clamp(1, RECENT_MS) as f64 / DAY_MS as f64;
         (0..HORIZON_DAYS).scan(0.0, move |future_savings, day| {

@@ -49,7 +49,8 @@ pub struct DiskFact {
 }
 
 impl DiskFact {
-    /// Returns `free_bytes` and `last_bytes` of a disk.
+    /// Returns how many more bytes a disk may receive, given its usable size `room` and its `used`
+    /// bytes: first from drains and rebalancing (`free_bytes`), then from repairs (`last_bytes`).
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn headroom(room: u64, used: u64) -> [u64; 2] {

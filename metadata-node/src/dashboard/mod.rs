@@ -102,7 +102,7 @@ impl DashboardConfig {
     }
 }
 
-/// The dashboard server of one member.
+/// The dashboard server of one metadata node.
 pub(crate) struct Dashboard {
     config: DashboardConfig,
     cluster: ClusterId,

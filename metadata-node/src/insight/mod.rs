@@ -205,8 +205,11 @@ impl InsightSource {
         Ok(cached.1.clone())
     }
 
-    /// Collects the disks, pools and growth trend. The trend leaves out the lifecycle rules of the
-    /// `moved` buckets, because their savings were measured in their old pools.
+    /// Collects the disks, pools and growth trend.
+    ///
+    /// `moved` lists the buckets that a plan would move to another pool. The trend ignores the
+    /// space that their lifecycle rules would free, because that was measured in their current
+    /// pools.
     fn inventory(
         &self,
         topology: &Arc<Topology>,
@@ -229,7 +232,8 @@ impl InsightSource {
             slots: slots_by_disk(&table.rows),
         });
 
-        // `Space` has the disks of known nodes, in the order of their ids.
+        // `Space::now` lists the disks whose node is in the cluster map, ordered by id, but without
+        // their ids. Select the ids in the same way, so that the two lists can be zipped.
         let ids = topology
             .disks
             .keys()

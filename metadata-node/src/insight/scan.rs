@@ -1,21 +1,22 @@
 //! Caches the result of a scan of the metadata, whose cost grows with the cluster.
 //!
-//! A scan runs on its own thread, for at most a twentieth of the time. The caller that starts a quick scan waits for it.
-//! All other callers get the previous result.
+//! A scan runs on its own thread, and is followed by a pause of twenty times its duration. The
+//! caller that starts a scan waits briefly for it if the previous scan was quick, or if there is no
+//! result yet. All other callers get the previous result.
 
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use wmall_kv::StoreError;
 
-/// How long a caller waits for a scan that was quick before.
+/// The longest time that the caller who starts a scan waits for its result.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 /// A caller waits for a scan only if there is no previous result, or the previous scan took less
 /// than this.
 const QUICK: Duration = Duration::from_millis(50);
 /// The pause after a scan, as a multiple of the scan's duration.
 const REST_FACTOR: u32 = 20;
-/// A result expires this long after the next scan should have ended.
+/// A cached result is discarded when it is older than this plus twice the pause between scans.
 const MAX_AGE: Duration = Duration::from_secs(600);
 
 struct ScanResult<T> {

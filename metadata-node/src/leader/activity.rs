@@ -9,7 +9,8 @@ use wmall_proto::NodeName;
 use wmall_proto::insight::ActivityCounters;
 use wmall_proto::rpc::CallKind;
 
-/// An hour of rounds at the default interval.
+/// Number of activity measurements to keep. The leader takes one each time it probes the data
+/// nodes, so this is an hour at the default interval.
 const MAX_ROUNDS: usize = 360;
 
 #[derive(Default)]

@@ -33,7 +33,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// How long the connected validator may take to report its status before the connection is
 /// replaced.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
-/// The number of blocks by which pages may lag before they have a warning.
+/// Pages show a warning if the validator that serves them is more than this many blocks behind the
+/// chain.
 const MAX_LAG: u64 = 50;
 
 /// Each validator's address and its status, if it responded.
@@ -48,7 +49,8 @@ pub(crate) struct Site {
     pub(crate) service: OnceLock<ServiceUrl>,
     models: RecommendationCache,
     rpc: Mutex<Option<Arc<WsClient>>>,
-    /// The names, the height at which they were read, and the earliest time to read them again.
+    /// The cached names of members and assets, the block height at which they were read, and the
+    /// earliest time to read them again.
     names: tokio::sync::Mutex<Option<(Arc<Names>, u64, Instant)>>,
     statuses: Mutex<Statuses>,
     /// The height of the last transaction that this process sent. Pages must show the chain at this
@@ -153,8 +155,11 @@ impl Site {
         Ok((rpc, status))
     }
 
-    /// Returns the names, reloading them if `height` has changed. Reloads are throttled to a tenth
-    /// of the time, unless the cached names predate a transaction that this process sent.
+    /// Returns the cached names of members and assets, reloading them if `height` has changed.
+    ///
+    /// Two reloads start at least ten times the duration of the earlier one apart, which limits
+    /// their cost. This delay is skipped if the cache predates a transaction that this process
+    /// sent.
     async fn names(&self, rpc: &WsClient, height: u64) -> Result<Arc<Names>> {
         let mut cached = self.names.lock().await;
         let started = Instant::now();
@@ -207,7 +212,8 @@ pub(crate) struct Visit<'a> {
     pub(crate) rpc: Arc<WsClient>,
     /// The status of the validator that serves the request.
     pub(crate) status: StatusView,
-    /// The number of blocks by which that validator is behind most others.
+    /// The number of blocks by which the serving validator's final height is below the median of
+    /// all validators.
     pub(crate) lag: u64,
     pub(crate) names: Arc<Names>,
     pub(crate) viewer: Viewer,

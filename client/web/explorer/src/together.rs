@@ -11,7 +11,7 @@ use wmall_client::ChainClient;
 use wmall_data::{BoughtTogether, Insights};
 use wmall_ledger::AccountId;
 
-/// A page waits this long for a shop's first model.
+/// How long a page waits for a shop's recommendation model to be trained, if none is cached.
 pub(crate) const FIRST_MODEL_WAIT: Duration = Duration::from_secs(1);
 const MIN_RETRAIN_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_SHOPS: usize = 64;
@@ -33,8 +33,10 @@ impl RecommendationCache {
             .cloned()
     }
 
-    /// Retrains a shop's model, and schedules the next run so that training for one shop takes at
-    /// most 1% of the time. After a failure, the previous model is kept.
+    /// Retrains a shop's model from its purchases. After a failure, the previous model is kept.
+    ///
+    /// The next training is due after at least 100 times the duration of this one, so that a shop
+    /// is being trained for at most 1% of the time.
     async fn retrain(&self, chain: &ChainClient, merchant: AccountId) {
         let started = Instant::now();
         let read = Insights { chain, merchant }.purchases().await;

@@ -31,7 +31,8 @@ pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
     }
 }
 
-/// Describes an action. Without a receipt, the text is worded as a request.
+/// Describes an action in one sentence. With a receipt, the sentence reports the outcome; without
+/// one, it says what the action asks for.
 pub(crate) fn action(names: &Names, body: &Body, receipt: Option<&Receipt>) -> String {
     let text = message(&description(body, receipt).sentence).render(&mut style(names));
     match receipt {
@@ -41,7 +42,7 @@ pub(crate) fn action(names: &Names, body: &Body, receipt: Option<&Receipt>) -> S
     }
 }
 
-/// Returns what the sentence of an action leaves out, such as its memo.
+/// Returns the details of an action that its one-sentence description omits, such as its memo.
 pub(crate) fn notes(names: &Names, body: &Body) -> impl Iterator<Item = (&'static str, Cell)> {
     description(body, None)
         .notes

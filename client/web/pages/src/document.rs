@@ -307,7 +307,7 @@ impl Document {
         self
     }
 
-    /// Sets the labels and paths of the pages that belong together with this one.
+    /// Sets the page's tab bar, as the label and path of each related page.
     #[must_use]
     pub fn tabs(self, tabs: Vec<(&'static str, String)>) -> Self {
         Self { tabs, ..self }

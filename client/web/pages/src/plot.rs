@@ -15,7 +15,7 @@ const DAY_MS: u64 = 86_400_000;
 pub enum Shape {
     /// Straight lines between the points.
     Line,
-    /// Each value holds until the next.
+    /// A step line: it stays level at each value until the time of the next point.
     Steps,
     /// One bar for the day that starts at each point.
     Days,

@@ -40,10 +40,11 @@ const BATCH_BYTES: u64 = 8 << 20;
 const BATCH_RECORDS: usize = 1024;
 /// Delay before retrying a segment that could not be compacted.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
-/// Retry delay for a segment with a bad piece that must be kept. Such a piece is either repaired soon or
-/// cannot be repaired.
+/// Delay before compacting a segment again after a corrupt piece in it had to be kept. Such a piece
+/// is either repaired soon or cannot be repaired at all, so frequent retries would not help.
 const BAD_PIECE_RETRY_DELAY: Duration = Duration::from_secs(600);
-/// Time after which a full disk accepts puts again on trial, since space may have been freed externally.
+/// How long a disk stays marked as full. It then tries accepting puts again, because another
+/// program may have freed space.
 const FULL_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Index entries read per page when searching for the pieces in a damaged region.
 const INDEX_PAGE_SIZE: usize = 4096;
@@ -67,7 +68,8 @@ pub(super) struct Compactor {
     pub(super) unprofitable: UnprofitableSegments,
     /// Segments that could not be compacted, each with the time of its next attempt.
     pub(super) postponed: Vec<(u64, Instant)>,
-    /// Segment to compact next regardless of policy, because it keeps too many tombstones alive.
+    /// A segment to compact next, whatever its garbage ratio. It is set to the oldest segment when
+    /// a newer one holds many tombstones that cannot be dropped while the oldest exists.
     pub(super) forced_next: Option<u64>,
 }
 
@@ -244,7 +246,9 @@ impl Compactor {
         let garbage_ratio = garbage as f64 / size;
         let tombstone_ratio = (tombstones * TOMBSTONE_BYTES) as f64 / size;
 
-        // Compact the oldest segment just to drop tombstones only if that frees much of this segment.
+        // Tombstones must be copied while an older segment may hold the pieces that they delete. If
+        // they fill over a quarter of this segment, and dropping them would make it worth
+        // compacting, compact the oldest segment first.
         if segment != oldest
             && tombstone_ratio > 0.25
             && garbage_ratio + tombstone_ratio >= least.max(DEAD_RATIO_DEFAULT)
@@ -256,8 +260,9 @@ impl Compactor {
         }
 
         if self.stats.full() {
-            // Only the compaction reserve is left, and it is regained only if the whole segment can be
-            // deleted. Verify before copying.
+            // On a full disk the copies use up the space reserved for compaction, which comes back
+            // only when this segment is deleted. A corrupt piece could prevent that, so verify all
+            // pieces before copying any.
             self.verify_pieces(&carried)?;
         }
 
@@ -424,7 +429,9 @@ impl Compactor {
                 if held.location.position == position {
                     return Ok(Some(LiveRecord::Piece(*header, position, length)));
                 }
-                // A newer record replaced this piece, but this record's upload may still commit.
+                // A newer record replaced this piece, so the data is garbage. If this record's
+                // upload may still commit, write a stamp so that the piece stays retained for that
+                // upload.
                 self.preserves_retention(&held, header)
                     .then_some(LiveRecord::Stamp(*header))
             }
@@ -444,8 +451,11 @@ impl Compactor {
         })
     }
 
-    /// Returns whether a record is needed to restore the piece's unexpired retention timestamp on replay. A
-    /// record newer than that timestamp counts too: it is about to be indexed.
+    /// Returns whether the record with `header` must survive compaction so that a journal replay
+    /// restores the piece's retention timestamp.
+    ///
+    /// This is so if the record's upload may still commit, and started at or after the indexed
+    /// timestamp. A later start means that the record is about to be indexed.
     fn preserves_retention(&self, held: &IndexEntry, header: &PieceHeader) -> bool {
         let started = header.upload.started_ms();
         started >= held.held_until_ms.max(self.stats.fenced_before_ms())

@@ -51,8 +51,11 @@ pub(in crate::disk) fn min_dead_ratio(fill: f64, full: bool) -> f64 {
     DEAD_RATIO_DEFAULT + (DEAD_RATIO_AT_WARNING - DEAD_RATIO_DEFAULT) * progress
 }
 
-/// Segments found to have too little garbage. Maps each to its live bytes, the oldest segment (which
-/// determines the tombstones that are still needed) and its garbage ratio at that time.
+/// Segments that were scanned and had too little garbage to compact.
+///
+/// Each segment number maps to three values from the time of the scan: the segment's live bytes,
+/// the number of the disk's oldest segment (which decides what tombstones are still needed), and
+/// the garbage ratio.
 #[derive(Debug, Default)]
 pub(in crate::disk) struct UnprofitableSegments(BTreeMap<u64, (u64, u64, f64)>);
 

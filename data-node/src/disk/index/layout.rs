@@ -14,7 +14,8 @@ pub(super) const POSITION_KEY: &[u8] = b"\x01position";
 pub(super) const FEED_KEY: &[u8] = b"\x01feed";
 /// Key of the upload fence.
 pub(super) const FENCE_KEY: &[u8] = b"\x01fence";
-/// Key that is present while a loss of unidentified data has not been reported to the metadata nodes.
+/// This key exists while the disk has lost pieces without knowing which, and has not told the
+/// metadata nodes yet.
 pub(super) const LOSS_KEY: &[u8] = b"\x01loss";
 pub(super) const COUNTS_KEY: &[u8] = b"\x01usage";
 /// Key prefix of piece entries.

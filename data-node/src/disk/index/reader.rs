@@ -130,7 +130,8 @@ impl IndexReader {
         self.0.distrust();
     }
 
-    /// Returns whether a loss of unidentified data is waiting to be reported.
+    /// Returns whether the disk has lost pieces without knowing which, and has not told the
+    /// metadata nodes yet.
     pub(crate) fn lost(&self) -> Result<bool, StoreError> {
         Ok(self.0.get(LOSS_KEY)?.is_some())
     }

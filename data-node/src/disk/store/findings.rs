@@ -8,7 +8,8 @@ use wmall_proto::rpc::DoubtedPiece;
 use super::{DiskStore, IndexOp};
 
 impl DiskStore {
-    /// Returns whether a loss of unidentified data is waiting to be reported.
+    /// Returns whether the disk has lost pieces without knowing which, and has not told the
+    /// metadata nodes yet.
     pub(crate) fn has_unreported_loss(&self) -> bool {
         self.stats.lost()
     }

@@ -13,7 +13,8 @@ use crate::language::{tr, verbatim, word};
 use crate::site::Visit;
 
 const MAX_RESULTS: usize = 25;
-/// Maximum number of members whose references an auditor's search checks.
+/// When an auditor searches for a payment reference, at most this many members are tried as the
+/// payment's sender.
 const MAX_SENDERS: usize = 100;
 
 /// The kind, the label and the path of a result.
@@ -30,9 +31,14 @@ fn page_of(visit: &Visit<'_>, account: &AccountId) -> String {
     }
 }
 
-/// Finds the payments and till entries with a reference. References are unique only per sender, so
-/// the lookup covers the caller's accounts, the first members for an auditor, and any address or
-/// symbol that precedes the reference.
+/// Finds the payments and till entries whose reference is `text`.
+///
+/// A reference is unique only for one sender, so each of these senders is tried:
+///
+/// - the caller's own accounts
+/// - the first `MAX_SENDERS` members, if the caller is an auditor
+/// - the sender that the first word of `text` names, by its address or the symbol of its points.
+///   The rest of `text` is then the reference.
 async fn find_references(visit: &Visit<'_>, text: &str) -> Result<Vec<SearchResult>> {
     let names = &visit.names;
     let viewer = &visit.viewer;

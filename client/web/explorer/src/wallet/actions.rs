@@ -29,12 +29,13 @@ use crate::site::Site;
 const MAX_ACTIONS: usize = 64;
 /// The time within which a review must be confirmed.
 const REVIEW_LIFETIME: Duration = Duration::from_secs(600);
-/// How long a confirmation waits for the outcome, before it shows a page that follows the action.
+/// How long the request that confirms an action waits for its outcome. After that, the browser is
+/// sent to a status page that updates itself.
 const OUTCOME_WAIT: Duration = Duration::from_secs(10);
 
 /// The work that runs when the user confirms an action.
 pub(super) enum ActionPlan {
-    /// Sends a transaction of the wallet's account, unless its fee has risen.
+    /// Sends a transaction of the wallet's account, unless its fee has risen since the review.
     Own(Box<wmall_client::Plan>, Option<Box<Checkout>>),
     /// Signs a council decision, and sends it if it has enough signatures then.
     Decision(Box<CheckedDraft>),

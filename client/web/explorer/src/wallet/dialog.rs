@@ -64,7 +64,7 @@ pub(super) struct Dialog<'a> {
     /// The uploaded file, which may be empty. `None` if the form has not been submitted.
     pub(super) file: Option<&'a Bytes>,
     pub(super) form: Form,
-    /// The title and the explanation, once the form is complete.
+    /// The form's title and explanatory text. `None` until the handler calls `ask`.
     pub(super) heading: Option<[&'static str; 2]>,
     /// Extra facts to show on the review page.
     pub(super) facts: Vec<(&'static str, Cell)>,
@@ -99,7 +99,10 @@ impl<'a> Dialog<'a> {
         self.field(Field::new("hidden", name, "")).get()
     }
 
-    /// Completes the form, and stops the handler unless the form has been submitted.
+    /// Sets the form's heading, adds its last fields, and returns their submitted values.
+    ///
+    /// If the form has not been submitted, returns `FormExit::NotSubmitted`, so that the handler's
+    /// `?` leads to the form being shown.
     pub(super) fn ask<const N: usize>(
         &mut self,
         title: &'static str,
@@ -132,7 +135,8 @@ impl<'a> Dialog<'a> {
             .into())
     }
 
-    /// Returns the given reference, or else a new one, so that an action counts once if it is sent again.
+    /// Returns the request's `reference` parameter, or a random reference if it is empty. The chain
+    /// uses the reference to apply an action only once, even if it is sent again.
     pub(super) fn reference(&self) -> String {
         Input {
             name: "reference",

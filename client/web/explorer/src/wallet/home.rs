@@ -48,7 +48,8 @@ pub(super) async fn page(
         )])]);
 
     let mut more = form_links(&["sign_in_to_explorer", "name_guardians", "recover_account"]);
-    // A replacement key's file also holds the account and the earlier keys, which a seed phrase
+    // Offer the seed phrase only if the account still has its original key. After a key
+    // replacement, the key file also holds the account id and the earlier keys, which the phrase
     // cannot restore.
     let has_phrase = has_phrase && account == wmall_ledger::AccountId::of(&key.public());
     more.extend(has_phrase.then(|| ("show_seed_phrase", "/keystore/phrase".into())));
@@ -58,7 +59,7 @@ pub(super) async fn page(
         Block::Links(more),
     ];
 
-    // A validator of an earlier release does not know the query.
+    // Errors are ignored, because a validator of an earlier release does not know this query.
     let protection: Protection = visit
         .query(queries::Protection { account })
         .await

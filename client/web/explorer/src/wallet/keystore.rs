@@ -19,7 +19,7 @@ const MIN_PASSPHRASE_CHARS: usize = 8;
 pub enum KeySource {
     /// In an encrypted file, which the wallet creates if it does not exist.
     Keystore(PathBuf),
-    /// Already loaded.
+    /// In memory: the caller has already loaded the key.
     Plain(Box<KeyFile>),
 }
 

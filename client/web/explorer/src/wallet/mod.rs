@@ -126,7 +126,8 @@ impl Wallet {
         })
     }
 
-    /// Sends messages and delivery addresses through this explorer. Only the first call has an effect.
+    /// Sets the explorer whose mailbox service carries the wallet's messages and delivery
+    /// addresses. Only the first call has an effect.
     pub fn use_mailbox(&self, service: wmall_mail::ServiceUrl) {
         self.server.site.service.get_or_init(|| service);
     }

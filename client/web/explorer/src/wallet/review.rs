@@ -26,7 +26,8 @@ impl Dialog<'_> {
             Intent::Order(body, checkout) => self.review_own(body, Some(checkout)).await?,
             Intent::Cosign(decision) => self.review_decision(*decision).await?,
             Intent::Decide(body) if self.chain.association().await?.since_ms.is_none() => {
-                // Lane 0 is for changes of the validators. Two open drafts in one lane exclude each other.
+                // Pick a random nonce lane, because of two open drafts in the same lane only one
+                // can execute. Lane 0 is reserved for changes to the validator set.
                 let lane = 1 + wmall_runtime::random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
                 self.review_decision(self.chain.draft_in_lane(body, lane).await?)
                     .await?

@@ -46,7 +46,8 @@ pub(super) fn delivery_methods(policy: &Policy) -> Block {
     )
 }
 
-/// Returns the fact that says whom a shop sells to: anyone, or only verified buyers.
+/// Returns a row for `Block::Facts` that says whom a shop sells to: anyone, or only verified
+/// buyers.
 pub(super) async fn eligible_buyers(
     visit: &Visit<'_>,
     policy: &Policy,
@@ -66,7 +67,8 @@ pub(super) async fn eligible_buyers(
     ))
 }
 
-/// Returns the link to the page that follows `after`.
+/// Returns a link to the rest of a list, starting after the item `after`. The block is empty if
+/// `after` is `None`.
 fn next_page_link(
     merchant: &AccountId,
     page: &str,

@@ -24,7 +24,8 @@ use crate::site::Visit;
 /// without that file.
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns the parameter that credits a referrer, to pass it on to the next page.
+/// Copies the `ref` query parameter, which names the buyer's referrer, so that links can pass it on
+/// to the next page.
 fn referral(query: &Params) -> Params {
     Params([("ref".into(), query.text("ref").into())].into())
 }

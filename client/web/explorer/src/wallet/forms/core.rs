@@ -77,7 +77,8 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> FormResult {
     });
     form.form.button = "Continue";
 
-    // A merchant's staff ask on its behalf, unless they choose their own account.
+    // The first payee is the default. Merchants come first, so that a staff member requests payment
+    // to the merchant unless they select their own account.
     let own = form.key.account();
     let mut payees = Vec::from_iter(form.visit.merchants().copied());
     payees.extend((!payees.contains(&own)).then_some(own));

@@ -61,7 +61,7 @@ pub(super) fn file_options([decimal, encoding, sheet]: [Input<'_>; 3]) -> Result
 }
 
 impl Dialog<'_> {
-    /// Returns all merchants' points.
+    /// Returns the asset ids of all merchants' loyalty points, sorted.
     pub(super) fn points(&self) -> Vec<AssetId> {
         let mut all = Vec::from_iter(
             self.visit
@@ -138,7 +138,8 @@ impl Dialog<'_> {
         .collect()
     }
 
-    /// Looks up points by their symbol, with a proof.
+    /// Looks up a merchant's loyalty program by the symbol of its points. The result is verified
+    /// with a proof.
     pub(super) async fn program(&self, symbol: Input<'_>) -> Result<Program> {
         let merchant = self
             .chain

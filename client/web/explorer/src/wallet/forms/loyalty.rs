@@ -59,8 +59,9 @@ fn require_own_key(form: &mut Dialog<'_>) -> Result<()> {
     }
 }
 
-/// Returns the member secret that matches the program's fingerprint: the configured secret, or the
-/// secret derived from the wallet's key.
+/// Returns the secret with which the merchant hashes its customers' member numbers. Tries the
+/// configured secret and then the one derived from the wallet's key, and accepts the first whose
+/// fingerprint is the one in `program`.
 fn secret_of(form: &Dialog<'_>, program: &Program) -> Result<MemberSecret> {
     let mut known = form
         .member_secret
@@ -373,7 +374,8 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
     let fee = match [fees.base, fees.per_byte, fees.per_leaf] {
         [0, 0, 0] => "none".into(),
         [base, per_byte, per_leaf] => {
-            // An entry has about 60 bytes, and adds its reference and perhaps its member to the state.
+            // Estimate the fee. Each award or reversal takes about 60 bytes of a transaction, and
+            // adds one state leaf for its reference. Each member may add one more leaf.
             let entries = totals.awards + totals.reversals;
             let parts = [
                 (base, entries.div_ceil(points::MAX_ENTRIES as u64)),

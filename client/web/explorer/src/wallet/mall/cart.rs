@@ -46,7 +46,8 @@ pub(crate) struct Cart {
 }
 
 impl Cart {
-    /// Forgets a sent order. If it was placed, its units leave the cart.
+    /// Removes an order from `sent` once its outcome is known. If the order was placed, the ordered
+    /// quantities are subtracted from the cart.
     pub(crate) fn conclude(&mut self, ordered: &[Line], is_placed: bool) {
         let sent_before = self.sent.len();
         self.sent

@@ -11,7 +11,7 @@ use super::cart::{Carts, Line, SentOrder};
 use crate::error::{Result, invalid};
 use crate::site::Site;
 
-/// The longest time from sending an order until its last attempt has expired.
+/// How long after an order is sent its transaction, or a retry of it, may still execute.
 const MAX_DOUBT_MS: u64 = 10 * 60_000;
 
 /// The steps before and after an order's transaction: storing the delivery address and updating the
@@ -53,7 +53,9 @@ impl Checkout {
         stored.inspect_err(|_| drop(self.carts.conclude(&self.buyer, &self.lines, false)))
     }
 
-    /// Records a known outcome. If the file cannot be written, the cart asks the chain later.
+    /// Updates the cart once it is known whether the order was placed, and deletes the address from
+    /// the store if it was not. A failure to write the cart is ignored, because `Carts::current`
+    /// asks the chain for the outcome later.
     pub(crate) async fn finish(&self, site: &Site, is_placed: bool) {
         drop(self.carts.conclude(&self.buyer, &self.lines, is_placed));
         if let Some((store, address)) = site

@@ -23,7 +23,7 @@ pub(crate) struct CatalogueImport {
     bucket: Option<BucketName>,
 }
 
-/// Fails with the first hundred bad rows, if there are any.
+/// Fails if the file has invalid rows. The error lists up to a hundred of them.
 pub(crate) fn check_rows(bad: &BadRows) -> Result<()> {
     bad.check().map_err(invalid_file).map_err(|mut error| {
         error.reason.extend(

@@ -10,7 +10,8 @@ use crate::language::tr;
 use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
 use crate::wallet::forms::fields::{address, file, number, text};
 
-/// Checks that the caller may start a decision, and explains what happens to it.
+/// Checks that the caller may start a council decision. Returns the form's explanatory text, which
+/// says whether the decision becomes a proposal or a draft for the council to sign.
 pub(in crate::wallet::forms) async fn about_decision(form: &Dialog<'_>) -> Result<&'static str> {
     if form.chain.association().await?.since_ms.is_some() {
         return Ok(
