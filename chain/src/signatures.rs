@@ -62,7 +62,8 @@ impl Checker for BatchChecker {
 
 impl BatchChecker {
     fn verify_all(self) -> bool {
-        // The kernel's generator would cost a system call per signature.
+        // Batch verification needs random numbers for each signature. Seed a generator once,
+        // because asking the kernel each time would cost a system call per signature.
         let random = ChaCha20Rng::from_seed(wmall_runtime::random::bytes());
         self.0
             .into_inner()

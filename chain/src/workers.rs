@@ -42,7 +42,8 @@ impl WorkerShare {
         Self(Arc::new(Semaphore::new(1)))
     }
 
-    /// Creates the share of a client connection: half of the threads that serve clients.
+    /// Creates the job limit for one client connection, which may use half of the threads that
+    /// serve clients.
     pub(crate) fn new_for_client() -> Self {
         Self(Arc::new(Semaphore::new(*PROCESSORS)))
     }

@@ -12,12 +12,14 @@ fn git(args: &[&str]) -> Option<String> {
 }
 
 fn commit_of_checkout() -> Option<String> {
-    // Otherwise each commit would recompile the program and the cluster tests.
+    // Debug builds use a fixed text in place of the commit hash. Otherwise each commit would
+    // recompile the program and the cluster tests.
     if std::env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
         return Some("development".into());
     }
 
-    // The sources may have been unpacked inside an unrelated repository.
+    // Give up unless Git tracks this file, because the sources may have been unpacked inside an
+    // unrelated repository.
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
 
     // The reflog changes with every commit and checkout.

@@ -26,12 +26,16 @@ pub(crate) const MAX_NONCES_AHEAD: u64 = 64;
 /// Maximum total size of the waiting transactions, in bytes.
 const MAX_POOL_BYTES: usize = 64 << 20;
 
-/// Proof weight that the pool releases between two blocks. Without this limit, every block would
-/// skip the same excess transactions.
+/// Once the transactions taken for batches since the last block reach this proof weight, further
+/// ones with proof weight wait for the next block. A block verifies only a limited weight of
+/// proofs, so without this limit every block would skip the same excess transactions.
 const PROOF_WEIGHT_PER_BLOCK: u32 = BLOCK_PROOF_WEIGHT / 4;
 
-/// Returns a body's proof weight plus its declared work. The work is converted to the proof weight
-/// that takes the same share of a block.
+/// Returns the cost of executing a transaction body, in units of proof weight.
+///
+/// A block has one budget for verifying proofs and another for the computation ("work") that
+/// transactions declare. Declared work is added as the proof weight that would use the same
+/// fraction of its budget.
 fn weight_of(body: &wmall_ledger::Body) -> u32 {
     let work =
         Modules.declared_work(body) * u64::from(BLOCK_PROOF_WEIGHT) / wmall_ledger::BLOCK_WORK;
@@ -107,10 +111,11 @@ pub(crate) struct Pool {
     /// Transactions that were removed because they expired or their nonce was used. The next [`Self::expire`]
     /// returns them.
     discarded: Vec<TransactionId>,
-    /// Weight of the proofs that were taken since the last block.
+    /// Total proof weight of the transactions taken for batches since the last block.
     proof_weight: u32,
-    /// Lanes whose next transaction has proof weight and must wait for the next block. They count
-    /// as `queued`.
+    /// Lanes that wait for the next block, because their next transaction has proof weight and
+    /// `PROOF_WEIGHT_PER_BLOCK` is used up. Their `queued` flag stays set, although they are not in
+    /// `queue`.
     deferred: Vec<Lane>,
 }
 
@@ -403,8 +408,8 @@ impl Pool {
         let mut taken = Vec::new();
         let mut bytes = 8;
         let mut is_full = false;
-        // Lanes that are deferred after contributing to this batch go behind the other deferred
-        // lanes.
+        // Lanes that reach the proof weight limit after adding a transaction to this batch. They go
+        // to the end of `deferred`, so that the lanes that added nothing get the next turn.
         let mut served = Vec::new();
 
         while !is_full && let Some(lane) = self.queue.pop_front() {

@@ -55,14 +55,16 @@ pub(crate) fn claims(
 
     let rule = rule.with_proof(wmall_chain_runtime::surcharge(&unsigned.body));
     let bytes = encode(transaction).len();
-    // A transaction adds at most one state trie leaf per account that it names, plus six for a hold.
+    // The fee depends on how many leaves the transaction adds to the state trie. The upper bound is
+    // one per account that it names, plus six if it places a hold on funds.
     let leaves = wmall_chain_runtime::accounts(unsigned).len() as u64 + 6;
     let fee = claim(
         unsigned.fee_payer.unwrap_or(unsigned.sender),
         rule.fee(bytes, leaves).min(unsigned.max_fee),
     )?;
     if fee.balance < rule.fee(bytes, 0) {
-        // Only a free system transaction is admitted without funds.
+        // The payer cannot afford the minimum fee, yet a block would not skip the transaction. It
+        // is therefore a free system transaction, and needs no reservation.
         return Ok(Vec::new());
     }
 
@@ -79,7 +81,8 @@ pub(crate) fn claims(
     })
 }
 
-/// Reserved units by account. An account has an entry only while it has pending transactions.
+/// The amount of the fee asset that pending transactions have reserved, by account. An account has
+/// an entry only while it has pending transactions.
 #[derive(Debug, Default)]
 pub(crate) struct Reservations(HashMap<AccountId, u128>);
 

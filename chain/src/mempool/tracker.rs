@@ -50,7 +50,8 @@ struct PendingTransaction {
     lane: Lane,
     nonce: u64,
     claims: Vec<Claim>,
-    /// Whether a snapshot has skipped blocks since admission. The transaction may be in one of them.
+    /// Whether this node has installed a snapshot since it admitted the transaction. If so, the
+    /// transaction may have executed in a block that this node never saw.
     has_missed_blocks: bool,
     /// The relay time and a copy of the transaction, kept while another validator is expected to
     /// propose it.
@@ -61,10 +62,10 @@ struct PendingTransaction {
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
     pending: HashMap<TransactionId, PendingTransaction>,
-    /// The transactions in `pending_stage`, by expiry time.
+    /// The transactions in `pending`, ordered by expiry time.
     by_expiry: BTreeSet<(u64, TransactionId)>,
     reservations: Reservations,
-    /// The transactions that have claims, by lane and nonce.
+    /// The pending transactions that have reserved funds, ordered by lane and nonce.
     claimants: BTreeSet<(Lane, u64, TransactionId)>,
     /// The reason and the expiry time of each dropped transaction.
     dropped: HashMap<TransactionId, (DropReason, u64)>,
@@ -142,7 +143,8 @@ impl Tracker {
         Some(waiting)
     }
 
-    /// Keeps a pending transaction that was relayed, in case the validator loses it.
+    /// Keeps a copy of a pending transaction that was relayed to another validator, so that it can
+    /// be sent again if that validator loses it.
     pub(crate) fn record_relayed(&mut self, transaction: &Transaction) {
         if let Some(waiting) = self.pending.get_mut(&transaction.unsigned.id()) {
             waiting.relayed = Some(Box::new((Instant::now(), transaction.clone())));

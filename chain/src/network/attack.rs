@@ -42,7 +42,8 @@ pub async fn attack(
         };
         Message::Commit(vote.sign(&chain, seat, &key.signer())).encode()
     };
-    // Victims ignore votes outside their window, which may have moved before the attacker connects.
+    // A validator ignores votes outside its current range of sequence numbers. That range may have
+    // advanced before the attacker connects, so vote for many sequence numbers.
     let votes: Vec<_> = (8..200)
         .step_by(10)
         .flat_map(|at| [vote(at, 1), vote(at, 2)])

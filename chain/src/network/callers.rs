@@ -84,7 +84,8 @@ impl Callers {
 
         let slots_of = |source: IpAddr| followers.iter().filter(|(_, at)| *at == source).count();
         let max = followers.iter().max_by_key(|(_, at)| slots_of(*at));
-        // Require a difference of two, or two addresses would keep evicting each other.
+        // Evict only from an address that holds at least two more slots than the new follower's
+        // address. Otherwise two addresses would keep evicting each other.
         let (key, _) = max
             .filter(|(_, at)| slots_of(*at) > slots_of(source) + 1)
             .ok_or(REFUSED)?;

@@ -115,8 +115,9 @@ fn is_registered_by_member(key: &PublicKey, handles: &NetworkHandles) -> bool {
 
 /// Whether a key belongs to a validator of this epoch or the next one.
 ///
-/// A removed validator counts for one more window of blocks, so that it can learn of its removal and hand over
-/// its pending transactions. In a channel it counts only until its epoch has ended.
+/// A removed validator still counts until the chain is one consensus window (`config.window()`
+/// sequence numbers) past the end of its epoch. It can thus learn of its removal and relay its
+/// pending transactions. In a channel it counts only until its epoch has ended.
 fn is_validator(key: &PublicKey, handles: &NetworkHandles, is_channel: bool) -> bool {
     let sets = handles.rules.sets();
     let mut newest = sets.iter().collect::<Vec<_>>().into_iter().rev();

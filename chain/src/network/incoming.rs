@@ -220,8 +220,11 @@ impl Peers {
         }
     }
 
-    /// Verifies a message on the worker pool for its kind. Each stream has at most one message queued there,
-    /// and each peer at most one large vote-class message.
+    /// Verifies a message on the worker pool for its kind, or inline if the message is very small.
+    ///
+    /// A stream waits for the result before it reads on, so it has at most one message in the
+    /// pools. `share` also limits a peer to one large `Class::Votes` message at a time, across all
+    /// its streams.
     async fn check_on_worker(
         &self,
         from: PublicKey,
@@ -254,7 +257,8 @@ fn verify_message(
     bytes: &[u8],
 ) -> Result<PeerEvent, String> {
     let message = Message::decode(bytes).map_err(|e| e.to_string())?;
-    // On the vote stream, a batch would get priority and bypass the limit on batches being written to disk.
+    // Reject a message on the wrong stream. A batch sent on the vote stream would get the priority
+    // of votes, and would bypass the limit on batches being written to disk.
     if matches!(message, Message::Batch(_)) != (class == Class::Batches) {
         return Err("the message was sent on a stream of another class".into());
     }
@@ -274,7 +278,8 @@ fn verify_message(
     };
 
     if let Some((digest, batch)) = verified.batch() {
-        // A block must fit in the block log, whichever validators built its batches.
+        // Limit the size of each batch, so that a block with the maximum number of batches fits in
+        // the block log, whichever validators built them.
         let max = handles.rules.max_batch_bytes();
         if batch.payload.len() > max {
             return Err(format!(

@@ -137,7 +137,9 @@ impl Link {
         }
     }
 
-    /// Reports a connection that the peer closed with `TWIN` or `NOT_ALLOWED`.
+    /// Reports why the peer closed the connection, if it rejected this node. For `TWIN` (another
+    /// process with this node's key is connected), notifies `refused_as_twin`. For `NOT_ALLOWED`,
+    /// logs a warning.
     fn report_rejection(&self, connection: &Connection) {
         let Some(ConnectionError::ApplicationClosed(closed)) = connection.close_reason() else {
             return;

@@ -47,7 +47,9 @@ impl Peers {
             return;
         };
 
-        // quinn does not show how much of a stream is acknowledged, so allow for the slowest accepted rate.
+        // quinn does not show how much of a stream the peer has acknowledged, so a stall cannot be
+        // detected. Instead, set one timeout for the whole response, at the slowest accepted rate:
+        // `PROGRESS_BYTES` per `REQUEST_TIMEOUT`.
         let limit = REQUEST_TIMEOUT * bytes.len().div_ceil(PROGRESS_BYTES) as u32;
         let sending = async {
             if write_frame(&mut send, bytes).await.is_ok() {
@@ -69,8 +71,9 @@ impl Peers {
         let has_transactions = matches!(request, Request::Submit(_));
         let is_long = matches!(request, Request::Blocks { .. } | Request::File { .. });
 
-        // Followers share one mempool quota. A candidate has its own quota, so that other followers
-        // cannot make it miss a roll call.
+        // Followers share one mempool quota, except that each candidate in the validator election
+        // has its own. Otherwise other followers could fill the quota and keep out the transaction
+        // with which the candidate answers a roll call.
         let source = Source(follower.filter(|_| has_transactions).map(|_| {
             match contenders(&self.handles).contains(from) {
                 true => Hex(*from).to_string().into(),

@@ -17,8 +17,9 @@ pub(super) struct Socket {
     pub(super) udp: Arc<Sockets>,
     server: ServerConfig,
     client: ClientConfig,
-    /// Flow-control window in bytes for votes and batches, which flow from the side that dials. Responses
-    /// flow the other way and keep the full window, because they are read immediately.
+    /// Flow-control window in bytes for data from the dialling end to the accepting end, which is
+    /// the direction of votes and batches. Responses flow the other way and always use
+    /// `MAX_WINDOW`, because they are read immediately.
     window: Arc<AtomicU32>,
 }
 

@@ -14,9 +14,10 @@ use wmall_rbft::Message;
 /// Size in bytes above which a message counts as large. Proposals, certificates and digest lists stay within
 /// it.
 pub(super) const MAX_SMALL_MESSAGE: usize = 16 << 10;
-/// How long a sent large message counts as in flight. The time starts at `FIRST_HOLD` and doubles with each
-/// retransmission, up to `LONGEST_HOLD`. That is half of a new view's first timeout, so a replica that missed
-/// the view can still request it in time.
+/// How long identical copies of a large message are dropped after the message was sent. The delay
+/// starts at `FIRST_HOLD` and doubles with each retransmission, up to `LONGEST_HOLD`. That maximum
+/// is half of a new view's first timeout, so a replica that missed the `NewView` can still request
+/// it in time.
 const FIRST_HOLD: Duration = Duration::from_secs(1);
 const LONGEST_HOLD: Duration = Duration::from_secs(2);
 

@@ -164,9 +164,12 @@ impl InitRecord {
         self.key.0
     }
 
-    /// Whether this validator could have written a vote log in this directory. With a new key, the
-    /// log is created just before the first start is recorded. With an existing key, it is written
-    /// only afterwards.
+    /// Whether this validator could have written a vote log in this directory. If not, any log
+    /// found here comes from elsewhere.
+    ///
+    /// A validator with a new key creates its log just before it records its first start, so the
+    /// log may always exist. A validator with an existing key writes its log only after that start
+    /// is recorded in `chain`.
     pub(crate) fn may_have_votes(&self) -> bool {
         self.fresh || self.chain.is_some()
     }

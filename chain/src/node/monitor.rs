@@ -12,7 +12,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// their archived heights in a new epoch.
 const GRACE_CHECKS: u32 = 5;
 
-/// A problem's log message, and its details while it lasts.
+/// A monitored problem: its fixed log message, and `Some(details)` if the problem is present now.
 type Problem = (&'static str, Option<String>);
 
 /// Checks the status once a second until the validator stops.

@@ -51,7 +51,8 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     });
     drop(parts);
 
-    // The batches hold rejoin requests, which would stop their validators if they executed now.
+    // Delete the stored batches and the transaction index. The batches contain rejoin requests. If
+    // those executed after the resume, they would stop the validators that sent them.
     for name in ["batches", "transactions"] {
         match std::fs::remove_dir_all(directory.join(name)) {
             Err(error) if error.kind() != ErrorKind::NotFound => {

@@ -116,7 +116,8 @@ pub(crate) async fn run_on(
     tasks.spawn_boxed(control.serve(control_handler(executor.clone())));
     let outgrown = wait_for_unsupported_level(store.clone(), &name);
 
-    // Without an archive, the closure drops `found`, which lets consensus start.
+    // Consensus waits on this channel before it starts. If the chain has no archive, the closure
+    // below never runs and the sender `found` is dropped, which ends the wait.
     let (found, newer_certificates) = oneshot::channel();
     let recovery = rule
         .zip(store)
@@ -186,7 +187,9 @@ pub(crate) async fn run_on(
     outcome
 }
 
-/// Returns the follower policy. `is_closed` applies if the configuration has no `[followers]` section.
+/// Returns the policy that decides which followers may connect. If the configuration has no
+/// `[followers]` section, unlisted followers are rejected if `is_closed` is set, and accepted
+/// otherwise.
 fn followers(config: &Config, is_closed: bool, parts: &Parts) -> Arc<Followers> {
     let unset = FollowersConfig {
         allow: Vec::new(),

@@ -40,7 +40,8 @@ pub(super) struct AuditCopy {
     /// deleted.
     store: LsmStore,
     _directory: ScratchDirectory,
-    /// The first read error. It is recorded so that it is not reported as a broken invariant.
+    /// The first error in reading the copy. The audit checks this field, so that it does not
+    /// mistake a failed read for a broken invariant.
     pub(super) failure: OnceCell<StateError>,
 }
 
@@ -98,7 +99,8 @@ impl State for AuditCopy {
     }
 
     fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<Leaf>, StateError> {
-        // A scan starts after a key, so the first key is read separately.
+        // `Store::scan` excludes the key that it starts from, so read the first key of the range
+        // separately.
         let mut after = *keys.start();
         let first = self.get(&after)?.filter(|_| max > 0 && !keys.is_empty());
         let mut found = Vec::from_iter(first.map(|value| (after, value)));

@@ -12,7 +12,9 @@ use super::audit_copy::AuditCopy;
 use super::{error, unreadable};
 use crate::storage::ledger::Ledger;
 
-/// Reports overdue work, and the scheduled actions that failed in the last day.
+/// Reports what is overdue or stuck on the ledger: the lag of scheduled actions, the actions that
+/// failed in the last day, late disputes, problems of the EVM bridge, and gateways whose reserve
+/// money is unreachable.
 pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
     let state = ledger.view();
     let block_ms = state.head.time.0;
@@ -53,7 +55,7 @@ pub(super) async fn broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Option<St
 
     let check = move || {
         let _turn = turn;
-        // Freezing flushes the state database, so it blocks too.
+        // `freeze` flushes the state database to disk, so it must also run on this blocking thread.
         let Some(frozen) = ledger.state().freeze().map_err(unreadable)? else {
             return Err(error(
                 ApiCode::Unavailable,

@@ -29,8 +29,8 @@ use crate::mempool::Source;
 use crate::storage::state::LedgerState;
 use crate::storage::view::NextRules;
 
-/// How long a search may wait for the product index. A waiting search holds a permit that other
-/// queries need.
+/// How long a product search may wait for the lock on the product index. The wait is short, because
+/// the search meanwhile occupies one of the few slots for calls with large responses.
 const SEARCH_WAIT: Duration = Duration::from_secs(1);
 const MAX_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -122,7 +122,9 @@ pub(super) struct Dispatcher {
     subscriptions: BoundedSubscriptions,
 }
 
-/// A response to one call. It keeps its memory reserved until the whole message is charged to the client.
+/// The response to one call, with a reservation for the memory that it occupies. The reservation is
+/// held until the complete response, which may cover a batch of calls, is charged to the client's
+/// budget for unread responses.
 struct Reply {
     text: String,
     _memory: Option<Reservation<Client>>,
@@ -147,9 +149,11 @@ impl Dispatcher {
         text
     }
 
-    /// Returns the response to a message, or `None` if it has only notifications. A transport that
-    /// supports subscriptions passes `stream`, which is set to the notifications of a subscription
-    /// that the message starts.
+    /// Handles a JSON-RPC message and returns the response, or `None` if the message contains only
+    /// notifications.
+    ///
+    /// `stream` is an output, passed only by a transport that supports subscriptions. If the
+    /// message starts a subscription, `stream` receives the channel of its notifications.
     pub(super) async fn handle(
         &self,
         message: &[u8],
@@ -199,7 +203,9 @@ impl Dispatcher {
         (!texts.is_empty()).then(|| self.charged(format!("[{}]", texts.join(","))))
     }
 
-    /// Runs one call, unless there is a `rejection`. Returns `None` for a notification.
+    /// Runs one call and returns its response. If `rejection` is set, responds with that error
+    /// without running the call. Returns `None` for a JSON-RPC notification, which gets no
+    /// response.
     async fn reply(
         &self,
         call: &RawValue,
@@ -273,7 +279,8 @@ impl Dispatcher {
         caller: Extensions,
         stream: Option<&mut Option<Notifications>>,
     ) -> MethodResponse {
-        // Each connection has its own methods, so one connection id serves all.
+        // `jsonrpsee` uses the connection id to tell apart connections that share a method table.
+        // Here each connection has its own table, so the id can be constant.
         let id = Id::Null;
         let conn_id = ConnectionId(0);
         // A caller with a restricted role has its own method table in its extensions.
@@ -309,7 +316,8 @@ impl Dispatcher {
                     subscription_permit,
                 };
                 let response = call(id, parameters, MethodSink::new(sink), state, caller).await;
-                // The first message is a copy of the response.
+                // `jsonrpsee` also puts the response into the notification channel. Discard that
+                // copy, so that the client does not receive it twice.
                 *stream = notifications.try_recv().is_ok().then_some(notifications);
                 response
             }

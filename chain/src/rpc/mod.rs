@@ -89,8 +89,8 @@ pub(crate) struct Api {
     submissions: Arc<submissions::Submissions>,
     /// Since when transactions have been waiting without a new block.
     stalled_since: Arc<Mutex<Option<Instant>>>,
-    /// The share of the worker threads for all subscriptions together, which run in their own tasks outside
-    /// any call.
+    /// Limits how many worker threads all subscriptions use together. Subscriptions run in their
+    /// own tasks, so the per-connection limit on calls does not apply to them.
     subscribers: WorkerShare,
     /// Set after construction, because the telemetry itself reads from this API.
     telemetry: Arc<OnceLock<Weak<Telemetry>>>,

@@ -14,8 +14,11 @@ pub(super) enum Origin {
 }
 
 impl Origin {
-    /// Classifies a request by its `Origin` and `Host` headers. Without tokens the host must be loopback, because a
-    /// foreign page can make its own name resolve to this machine.
+    /// Classifies a request by its `Origin` and `Host` headers.
+    ///
+    /// A request whose origin equals its host counts as coming from a program. If the server
+    /// requires no token, that host must also be a loopback address, because a foreign page can
+    /// make its own domain resolve to this machine (DNS rebinding).
     pub(super) fn classify(
         origin: Option<&str>,
         host: &str,

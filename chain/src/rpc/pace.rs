@@ -35,7 +35,8 @@ const LARGE_RESPONSE_METHODS: [&str; 12] = [
     "chain_report",
     "chain_discover",
 ];
-/// The submit method. Its response reports a side effect, so it must not be replaced by an error afterwards.
+/// Name of the method that submits transactions. Once it has run, its response is sent even if the
+/// response budget is exhausted, because the client must learn which transactions were accepted.
 const SUBMIT: &str = "chain_submit";
 /// Maximum number of concurrent `chain_submit` calls on one connection.
 const MAX_CONCURRENT_SUBMITS: usize = 16;
@@ -54,7 +55,8 @@ impl RequestBudget {
 
 /// The rate limiter and the budgets of one connection.
 pub(super) struct CallLimiter {
-    /// When all calls so far would have been admitted at the sustained rate.
+    /// State of the rate limiter. Each call moves this time forward by `1 / RATE` seconds, and
+    /// calls are delayed once it is more than `BURST` calls ahead of the present.
     busy_until: Mutex<Instant>,
     connection_budget: Arc<Semaphore>,
     global_budget: RequestBudget,

@@ -46,8 +46,11 @@ fn require(is_allowed: bool) -> RpcResult<()> {
     is_allowed.then_some(()).ok_or_else(denied)
 }
 
-/// Returns the method table for a `METHOD@ACCOUNT` call. An auditor's token uses this form to relay
-/// a call with the rights of the account's staff token. An empty account gives a visitor's rights.
+/// Returns the method table for a call whose method name has the form `METHOD@ACCOUNT`.
+///
+/// A caller with an auditor's or operator's token uses this form to make a call on someone else's
+/// behalf. The call gets only the rights that a staff token of `ACCOUNT` would have, or a visitor's
+/// rights if `ACCOUNT` is empty.
 pub(super) async fn methods_on_behalf_of(
     caller: &Extensions,
     account: &str,
@@ -77,9 +80,13 @@ fn session_account(api: &Api, proof: &str) -> RpcResult<Option<AccountId>> {
 }
 
 impl RestrictedApi {
-    /// Determines the caller's rights from the offices that the token's account holds. The rights
-    /// are fixed for one request, or for the life of a WebSocket. A visitor with a valid session
-    /// proof may see that session's account.
+    /// Creates the API for one caller, and determines which accounts the caller may see. These
+    /// rights are fixed for one request, or until a WebSocket closes.
+    ///
+    /// - A holder's token sees its own account.
+    /// - A staff token also gets the rights of the offices that its account holds at merchants and
+    ///   in governance.
+    /// - A visitor sees only the account of a valid `session` proof.
     pub(super) async fn new(api: Api, role: TokenRole, session: Option<&str>) -> RpcResult<Self> {
         let (TokenRole::Holder(account) | TokenRole::Staff(account)) = role else {
             let accounts = match session.map(str::to_owned) {
@@ -142,8 +149,10 @@ impl RestrictedApi {
             let state = api.node.ledger.state();
             let state = Reader(&*state);
             let may = || -> Result<bool, wmall_ledger::StateError> {
-                // After the handover, members and validators may simulate the council's measures.
-                // On a chain without fees, a simulation cannot reveal the fee payer's balance.
+                // Two more cases are allowed. Once the handover of governance (`HANDED_OVER`) has
+                // happened, members and validators may simulate transactions that the council
+                // sends. And on a chain without fees, a sender may name any fee payer, because the
+                // simulation cannot reveal that payer's balance.
                 let proposes = unsigned.sender == council()
                     && state.get(&HANDED_OVER, &())?.is_some()
                     && (state.get(&MEMBERS, &own)?.is_some()
@@ -297,7 +306,8 @@ impl ChainApiServer for RestrictedApi {
     }
 
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
-        // The reason for dropping a transaction can reveal the sender's nonce or fee.
+        // Hide the reason why a transaction was dropped, because it can reveal the sender's nonce
+        // or fee.
         Ok(LookupView {
             reason: None,
             ..self.api.lookup(id).await?
@@ -448,7 +458,8 @@ impl ChainApiServer for RestrictedApi {
             if let Some(mut part) =
                 self.redacted_receipt(entry.transaction.as_ref(), Some(&entry.receipt))
             {
-                // A merchant may see who sold its points, even if the sale was part of a payment to
+                // On an asset's supply feed, restore the redacted events that convert that asset. A
+                // merchant may see who sold its points, even if the sale was part of a payment to
                 // someone else.
                 let converted = |event| match event {
                     LedgerEvent::Burn { asset, .. } => Some(asset),

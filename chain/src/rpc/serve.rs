@@ -78,8 +78,8 @@ pub(crate) async fn serve(
         .map_err(RunError::Access)?;
 
     let bound = TcpListener::bind(address).await.and_then(|listener| {
-        // Without ICMP, TCP cannot discover a tunnel's MTU. This segment size fits the minimum MTU
-        // of 1280 bytes, even over IPv6.
+        // Limit the TCP segment size so that packets fit the minimum MTU of 1280 bytes, even over
+        // IPv6. Where ICMP is blocked, TCP cannot discover the smaller MTU of a tunnel by itself.
         if !address.ip().is_loopback() {
             socket2::SockRef::from(&listener).set_tcp_mss(1220)?;
         }
@@ -289,7 +289,8 @@ impl Connection {
 
         let admitted = match &self.endpoint.access {
             Some(access) => access.admit(authorization.map(str::as_bytes)).await,
-            // Without tokens, all programs are local and can get the same information by other means.
+            // Without tokens the server accepts only local clients. A local program gets operator
+            // rights, because it could obtain the same information by other means.
             None if origin == Origin::Program => Some((Source::default(), TokenRole::Operator)),
             None => Some((Source::default(), TokenRole::Auditor)),
         };
@@ -363,7 +364,7 @@ impl Connection {
             }
         };
 
-        // The task keeps the connection's slot.
+        // The task holds `self`, so the WebSocket counts against `MAX_CONNECTIONS` until it closes.
         wmall_tasks::spawn(async move {
             if let Ok(upgraded) = hyper::upgrade::on(request).await {
                 self.endpoint

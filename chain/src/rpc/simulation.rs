@@ -25,7 +25,8 @@ impl Api {
 
         self.check_state().map_err(unreadable)?;
         let state = self.node.ledger.view();
-        // On a quiet chain the last block is old, and the next one gets the current time.
+        // Simulate at the time that the next block would have. On an idle chain the last block may
+        // be old, so use the wall clock if it is later.
         let time = state
             .head
             .time

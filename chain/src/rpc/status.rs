@@ -106,7 +106,8 @@ impl Api {
         }
     }
 
-    /// Returns the underbacked assets of the basket, and the first merchants with an overdue shortfall.
+    /// Returns the ids of the reserve's assets that are worth less than the amount minted against
+    /// them, and up to ten merchants that are overdue in covering a settlement shortfall.
     fn shortfalls(&self, now_ms: u64) -> (Vec<u32>, Vec<String>) {
         let state = self.node.ledger.view();
         let basket = reserve::basket(Reader(&state), now_ms)
@@ -163,8 +164,9 @@ impl Api {
     fn rejoin(&self) -> RejoinView {
         let state = self.node.ledger.state();
         let now = self.node.clock.now().max(state.head().time);
-        // The waiting period that this validator's own accepted request started applies only to the next
-        // validator that rejoins.
+        // Each accepted rejoin request starts a waiting period before the next validator may
+        // rejoin. If the accepted request is this validator's own, the period does not apply to it,
+        // so report no wait.
         let is_accepted =
             |next: &wmall_ledger::NextSeats| next.rejoined.iter().any(|(key, _)| *key == self.key);
         let seats = Reader(&*state)

@@ -13,8 +13,9 @@ use wmall_chain_api::Submitted;
 use crate::mempool::{Mempool, Source};
 use crate::workers::{PROCESSORS, Workers};
 
-/// Limits on a call that joins a group, in transactions and in bytes. A larger call would delay its
-/// group, so it runs alone within its connection's share of the workers.
+/// The largest submit call that is combined with other calls for signature verification, in
+/// transactions and in bytes. A larger call would delay the others, so it runs alone, within its
+/// connection's share of the worker threads.
 const MAX_COMBINED_TRANSACTIONS: usize = 8;
 const MAX_COMBINED_BYTES: usize = 4 << 10;
 /// Maximum number of calls in a group.
@@ -98,7 +99,8 @@ impl Submissions {
         queue.calls.push_back(call);
 
         if queue.calls.len().is_multiple_of(GROUP_CALLS) {
-            // Calls of closed connections no longer count against any limit.
+            // Periodically drop the calls whose connections have closed. The per-connection limit
+            // no longer counts them, so they could otherwise grow the queue without bound.
             queue.calls.retain(|call| !call.results.is_closed());
         }
         if queue.workers == 0 || queue.is_behind() && queue.workers < *PROCESSORS {
@@ -107,7 +109,8 @@ impl Submissions {
         }
     }
 
-    /// Admits groups until the queue is empty, or until the other workers can keep up with it.
+    /// Passes queued calls to the mempool, one group at a time. Stops when the queue is empty, or
+    /// when other workers are running and the queue has no backlog.
     async fn drain(self: Arc<Self>) {
         loop {
             let this = self.clone();

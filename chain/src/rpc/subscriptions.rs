@@ -86,7 +86,8 @@ impl Api {
                 let page = self.subscribers.scope(page).await?;
                 drop(building);
 
-                // The page stays in memory until its last entry is sent. It has each transaction twice.
+                // Charge the page to the client's memory budget until its last entry is sent. Each
+                // entry holds its transaction both encoded and decoded, hence the factor of two.
                 let bytes = page
                     .entries
                     .iter()

@@ -186,7 +186,8 @@ impl UnreadResponses {
     }
 
     fn push(&self, length: usize, reservation: Reservation<Client>) {
-        // Add the size of a WebSocket frame header. HTTP headers are longer.
+        // Count the WebSocket frame header too, because `record_written` subtracts all bytes
+        // written to the socket. HTTP headers are longer, so an HTTP response is never overcounted.
         let framed = length
             + match length {
                 0..126 => 2,
@@ -253,7 +254,8 @@ impl UnreadResponses {
     }
 }
 
-/// A connection whose writes release its unread responses.
+/// A stream that reports each write to `unread`, which then frees the memory budget of the
+/// responses that have been sent. Reading pauses while too many responses are unsent.
 pub(super) struct MeteredStream<S> {
     pub(super) stream: S,
     pub(super) unread: Arc<UnreadResponses>,

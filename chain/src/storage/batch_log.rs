@@ -63,9 +63,11 @@ struct BatchEntry {
     place: BatchPosition,
     is_open: bool,
     content: Option<Arc<LoadedBatch>>,
-    /// The encoded message, which stays alive while it is being sent to any peer.
+    /// The batch encoded as a network message, so that concurrent sends to several peers share one
+    /// copy. The reference is weak, so the copy is freed when the last send ends.
     message: Weak<Vec<u8>>,
-    /// The first eight bytes of each transaction's id. Computed by the first search while the batch is open.
+    /// The first eight bytes of each transaction's id, which let `find_open` rule out this batch
+    /// without loading it. Computed on the first search, and cleared when the batch is closed.
     id_prefixes: Option<Arc<[u64]>>,
 }
 

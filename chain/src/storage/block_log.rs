@@ -29,12 +29,14 @@ const BLOCK: u8 = 1;
 const META_BYTES: usize = 8 + 32;
 const SEGMENT_BYTES: u64 = 128 << 20;
 const QUEUE_BYTES: usize = 256 << 20;
-/// Index keys: the prefixes for block positions and for subtree roots, and the key of the journal position at
-/// which replay starts.
+/// Key prefix of the index entries that map a block's height to its position in the journal.
 const POSITIONS: u8 = b'b';
+/// Key prefix of the index entries that hold the roots of the history tree's complete subtrees.
 const SUBTREES: u8 = b's';
+/// Index key of the journal position at which the next start begins to replay.
 const REPLAY_FROM: &[u8] = b"r";
-/// Index key that is set once the index has the history that precedes the journal.
+/// Index key of a marker that is written once the index has loaded the history tree's leaves for
+/// blocks that may have been pruned from the journal. An index without it is rebuilt.
 const HISTORY_LOADED: &[u8] = b"w";
 /// Name of the file that records the height of the first retained block.
 const FIRST_BLOCK_FILE: &str = "first-block";
@@ -267,8 +269,9 @@ impl BlockLog {
         })
     }
 
-    /// Makes the log continue after block `last`, which it does not have. `leaves` is the history up to that
-    /// block.
+    /// Makes the log continue at the block after `last`, as is needed after restoring a snapshot.
+    /// The log does not have block `last` itself. `leaves` are the leaves of the history tree up to
+    /// that block.
     ///
     /// Drops all older blocks, because the log must not have gaps.
     pub(crate) fn restart_after(

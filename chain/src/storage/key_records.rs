@@ -18,7 +18,8 @@ use wmall_runtime::folder::write_durably;
 
 use super::file_id::file_id;
 
-/// Maximum number of files that are remembered. A hostile member can write any number.
+/// Number of known files above which files that cannot be decrypted are no longer remembered. A
+/// hostile channel member could write any number of them to the store.
 const MAX_RECORDS: usize = 100_000;
 
 /// Encryption keys, each with the epoch that it encrypts.
@@ -90,8 +91,9 @@ impl KeyRecords {
     /// Marks a file from the store as seen, and keeps a copy if it is a record that this validator
     /// can decrypt.
     pub(crate) fn add(&self, file: FileId, bytes: &[u8]) -> io::Result<()> {
-        // The ids differ if the file was stored with another chunk size. A copy of such a file
-        // could not be stored again under the same id.
+        // Ignore a file whose id in the store differs from the id computed here, which means that
+        // it was stored with another chunk size. A local copy could not be uploaded again under the
+        // same id.
         let record = if file_id(bytes)? == file {
             self.parse(bytes)
         } else {
@@ -113,7 +115,8 @@ impl KeyRecords {
         self.known().get(file).cloned()?
     }
 
-    /// Returns the file and the epoch of each record that has a copy.
+    /// Returns the file id and the epoch of each key record that this validator has copied to its
+    /// data directory.
     pub(crate) fn copies(&self) -> Vec<(FileId, Epoch)> {
         self.known()
             .iter()
@@ -125,7 +128,8 @@ impl KeyRecords {
         std::fs::read(self.directory.join(file.to_string()))
     }
 
-    /// Returns the keys of all records, for decrypting. Certificates, not these keys, make the content trustworthy.
+    /// Returns the decryption keys of all records, whoever signed them. This is safe because
+    /// decrypted content is verified against certificates, and is not trusted for its key.
     pub(crate) fn all_keys(&self) -> SealKeys {
         let known = self.known();
         let secrets = known

@@ -38,7 +38,8 @@ pub(crate) struct Ledger {
     pub(crate) chain: ChainId,
     /// The encoded genesis.
     pub(crate) genesis: Vec<u8>,
-    /// The consensus parameters at start. Read only the values that never change.
+    /// The consensus parameters as they were when the process started. This copy is not updated, so
+    /// use it only for parameters that cannot change.
     pub(crate) config: Config,
     /// A light client that trusts the validators of the genesis.
     pub(crate) client: LightClient,

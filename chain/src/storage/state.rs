@@ -24,13 +24,15 @@ use super::upper_pages::UpperPages;
 use super::view::{Generation, NextRules, PageSet, StateView};
 use crate::error::RunError;
 
-/// Keys of the state database: trie pages (`PAGES`), the last block applied to them (`HEAD`), the last stable
-/// checkpoint (`STABLE`), and the checkpoints that name the next epoch's validators (`EPOCHS`).
+/// Database key of the last block that was applied to the stored trie pages.
 const HEAD: &[u8] = b"H";
-/// Key of the head in older releases, which cannot read pages with shortcuts. It is deleted when the head is
-/// written, so those releases find no head and rebuild the state.
+/// Database key under which older releases store the head. Those releases cannot read the current
+/// format of trie pages, which has shortcuts. Writing `HEAD` therefore deletes this key, so that
+/// after a downgrade they find no head and rebuild the state.
 const LEGACY_HEAD: &[u8] = b"h";
+/// Database key of the last stable checkpoint.
 const STABLE: &[u8] = b"c";
+/// Key prefix of the checkpoints that name the next epoch's validators, one per epoch.
 const EPOCHS: u8 = b'e';
 /// Number of previous stable checkpoints that are kept in memory.
 const PREVIOUS_CHECKPOINTS_KEPT: usize = 640;

@@ -8,8 +8,10 @@ use wmall_ledger::{PageId, Pages, StateError, is_inner};
 /// Number of cached levels: at most 69,905 inner pages, about 50 MiB. In a state of up to 30 million keys,
 /// the leaves are directly below these levels.
 const LEVELS: u8 = 5;
-/// Cache size at which inner pages deeper than `LEVELS` are evicted. Deep pages are cached because
-/// a table's keys share 32 levels, and every read of the table passes through them.
+/// Number of cached pages at which all pages below the top `LEVELS` levels are evicted.
+///
+/// Such deep pages are worth caching because all keys of a module's table have a common prefix that
+/// spans 32 trie levels. Every read of the table passes through the pages on that path.
 const MAX_PAGES: usize = 100_000;
 
 /// A cache of the inner pages near the root of the on-disk state trie, filled as pages are read or written.

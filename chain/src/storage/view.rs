@@ -20,7 +20,8 @@ use super::upper_pages::UpperPages;
 /// Pages of the state trie. `None` is a page that does not exist.
 pub(super) type PageSet = BTreeMap<PageId, Option<Vec<u8>>>;
 
-/// The content of the state database between two writes.
+/// Identifies one version of the state database, which lasts until the next write. If a view still
+/// uses this version then, the write stores the old content of the overwritten pages here.
 #[derive(Default)]
 pub(super) struct Generation(OnceLock<Successor>);
 
@@ -102,7 +103,9 @@ impl Pages for StateView {
             return Ok(page.clone());
         }
 
-        // A page is saved before it is overwritten, so the saved pages are checked after the read.
+        // Read the database first, and look for a saved older version of the page afterwards. A
+        // writer saves a page before overwriting it, so if the read saw the new content, the old
+        // content is already saved.
         let is_current = || self.generation.0.get().is_none();
         let stored = self
             .upper

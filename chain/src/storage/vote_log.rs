@@ -211,7 +211,8 @@ impl VoteLog {
         let entries = self.compaction_entries();
         let journal = Arc::downgrade(&self.journal);
         self.journal.append(entries, move |written| {
-            // A failure fences the journal, so the next append reports it.
+            // A write error can be ignored here. The journal rejects all writes after a failure, so
+            // the next append reports it.
             let Some(first) = written
                 .ok()
                 .and_then(|positions| positions.first().copied())

@@ -29,7 +29,8 @@ use crate::archive::proofs::{follow_epochs, read_proof};
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{LocalSnapshot, NextFile, SnapshotDownload};
 
-/// Lag, in blocks, from which the archive is used. A peer can deliver a smaller gap in about one response.
+/// How many blocks a validator must be behind before it catches up from the archive. A peer can
+/// deliver fewer blocks in about one response.
 const MIN_ARCHIVE_LAG: u64 = 256;
 /// How long the archive is not used for catch-up after a failure.
 const ARCHIVE_BACKOFF: Duration = Duration::from_secs(60);
@@ -89,8 +90,8 @@ impl ArchiveRecovery {
         }
     }
 
-    /// Advances the state as far as the archive reaches, up to block `wanted`. Does nothing if `wanted` is
-    /// closer than `least` requires.
+    /// Catches up from the archive to block `wanted`, or as far towards it as the archive reaches.
+    /// Does nothing if the ledger is fewer blocks behind `wanted` than the minimum lag `least`.
     pub(crate) async fn advance(
         &self,
         wanted: Sequence,
@@ -98,7 +99,8 @@ impl ArchiveRecovery {
         syncer: &Syncer,
     ) -> Result<(), ArchiveError> {
         let head = || syncer.ledger.state().head().sequence;
-        // When adopting the history that was found in the archive at start, use the archive for any gap.
+        // A validator is "adopting" if it found newer blocks in the archive at start-up, and must
+        // execute them before it votes. It then uses the archive however few blocks are missing.
         let is_adopting = syncer.consensus.adopting().is_some();
         let least = match least {
             MinimumLag::Far if !is_adopting => self.rule.blocks.min(MIN_ARCHIVE_LAG),
@@ -108,8 +110,8 @@ impl ArchiveRecovery {
             return Ok(());
         }
 
-        // Only one call uses the archive at a time. Unless it is adopting, a concurrent call falls back to
-        // peers instead of waiting.
+        // Only one call uses the archive at a time. A call that is adopting the archive's history
+        // waits for its turn. Any other call returns, and its caller fetches the blocks from peers.
         let known = if is_adopting {
             Some(self.known.lock().await)
         } else {
@@ -260,7 +262,9 @@ impl ArchiveRecovery {
                 return Ok(true);
             }
 
-            // If the list was full and had invalid files, list again to reach the older snapshots.
+            // A listing has only the newest `MAX_CANDIDATES` snapshots. If this one was full and
+            // some proved invalid, list again: those are now excluded, so older snapshots take
+            // their place.
             let has_more = found.len() >= MAX_CANDIDATES && known.invalid.len() > known_invalid;
             if !has_more || Instant::now() > until {
                 return Ok(false);
@@ -406,8 +410,9 @@ impl ArchiveRecovery {
         Err(failed)
     }
 
-    /// Reads and verifies the checkpoint in a certificate file. Returns `None` if the file proves its block
-    /// with a later checkpoint.
+    /// Reads a certificate file from the archive and verifies its checkpoint. Returns `None` if
+    /// that checkpoint is not at the height in the file's name, as happens when a later checkpoint
+    /// proves the named block.
     async fn checkpoint_in(
         &self,
         name: &ArchiveName,

@@ -58,7 +58,8 @@ impl Syncer {
         }
 
         peers::sync_to(certificate, self).await?;
-        // Consensus may discard its votes for these blocks, so the last of them must be durable first.
+        // An empty replay waits until the earlier blocks are durable. They must be, because
+        // consensus may discard its votes for them once this returns.
         self.executor.replay(Vec::new()).await
     }
 }

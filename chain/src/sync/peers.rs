@@ -286,7 +286,9 @@ async fn sync_from(
             .prove_run(&ledger.chain, next, &blocks, &path)?
             .check_extends(&blocks, ledger);
         if let Err(Rejection::Detached(_)) = checked {
-            // The certified history does not extend the local one. It is a fork if a final block differs.
+            // The certified blocks do not continue from the local head. Fetch again from just after
+            // the last final block, so that `check_extends` records a fork if that final block
+            // differs too.
             let first = Sequence(ledger.heights().stable).next();
             let (blocks, path, _) = ask(first.0).await?;
             trusted

@@ -49,7 +49,7 @@ impl SyncStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Progress {
     pub(crate) step: &'static str,
-    /// Number of snapshot files or blocks completed, out of `of`.
+    /// Number of snapshot files or blocks completed, out of `total`.
     pub(crate) done: u64,
     pub(crate) total: u64,
 }

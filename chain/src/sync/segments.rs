@@ -250,8 +250,9 @@ impl ArchiveRecovery {
         let _frame = Frame::enter("executing a segment");
         FaultPoint::SegmentFetched.reach();
         let proven = self.prove(&last, buckets, client).await?;
-        // Advance the client only to the segment's epoch. The proof may be from a later epoch,
-        // while the proofs of the next segments may be from epochs in between.
+        // Advance the light client only to the epoch in which this segment ends. The segment's
+        // proof may come from a later epoch, but the client must still verify the next segments'
+        // proofs, which may come from the epochs in between.
         follow_epochs(last.epoch, buckets, client).await?;
 
         let mut reader =

@@ -120,12 +120,14 @@ impl<'a> TrustedCheckpoint<'a> {
     }
 }
 
-/// The height of the last block of a run that is proven to be part of the certified history.
+/// Evidence that a sequence of consecutive blocks belongs to the certified history. Holds the
+/// height of the last of those blocks.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ProvenBlock(Sequence);
 
 impl ProvenBlock {
-    /// Compares one block of the run with the local final blocks, and records a fork if its parent differs.
+    /// Checks one of the proven blocks against the local chain. Records a fork if the preceding
+    /// block is final here and its hash differs from the header's parent hash.
     pub(super) fn check_history(self, header: &Header, ledger: &Ledger) -> Result<(), Rejection> {
         if header.sequence > self.0 {
             return Err(Rejection::NotProven(format!(

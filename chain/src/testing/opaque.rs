@@ -23,7 +23,8 @@ use crate::node::start::real_disks;
 /// Number of opaque transactions in one envelope.
 pub const OPAQUE_AT_ONCE: usize = 126;
 const OPAQUE_BYTES: usize = 512;
-/// Number of envelopes that fill a batch. They are submitted together.
+/// Number of envelopes (real transactions that each carry many opaque ones) that fill one batch.
+/// They are submitted together.
 const ENVELOPES_PER_BATCH: usize = 4;
 
 /// Runs a validator until it fails, keeping up to `max_in_flight` envelopes in flight. The limit is raised to one

@@ -1,8 +1,9 @@
 //! Injects metering instructions (the step, stack and memory counters) into one function.
 //!
-//! An instruction can run again only after a call or a branch to a loop. A function therefore pays on entry for all its
-//! instructions outside loops, and a loop pays likewise in each iteration. A branch that is not taken costs its steps
-//! too, but the code grows very little.
+//! An instruction can run a second time only after a call or a branch back to a loop. It is
+//! therefore enough to charge in two places: on entry to a function, for all its instructions
+//! outside loops, and at the start of each loop iteration, for the loop's instructions.
+//! Instructions that a branch skips are charged too. In return, metering adds very little code.
 
 use wasm_encoder::{BlockType, Encode, InstructionSink};
 use wasmparser::{FuncValidator, FunctionBody, Operator, ValidatorResources};
@@ -27,7 +28,8 @@ pub(crate) struct Counters {
 
 /// Instructions to insert at an offset.
 enum Injection {
-    /// Charges the region with this index.
+    /// Charges the steps of the code region with this index. A region is the body of the function
+    /// or of one loop, without the loops nested in it.
     Charge(usize),
     /// Charges a `memory.copy` or `memory.fill` by its length.
     Bulk,
@@ -157,7 +159,9 @@ impl Counters {
 
         let mut reader = body.get_operators_reader()?;
         let mut copied = reader.original_position();
-        // The steps of the function and of each loop, and the region that each open block belongs to.
+        // `regions` holds the step cost of the function body (index 0) and of each loop body.
+        // `open` holds, for each block that has not ended yet, the index of the region that pays
+        // for it.
         let mut regions = vec![ENTRY_STEPS + u64::from(validator.len_locals())];
         let mut open = Vec::new();
         let mut edits = Vec::new();
@@ -207,7 +211,8 @@ impl Counters {
                 .i32_const(MAX_STACK as i32)
                 .i32_gt_u(),
         );
-        // The function's own `end` closes this block, so a branch out of the function also releases the frame.
+        // Wrap the body in a block, which the function's original `end` closes. A branch out of the
+        // body then lands after this block, on the injected code that releases the stack frame.
         code.block(result);
 
         for (offset, edit) in edits {

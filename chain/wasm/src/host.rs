@@ -60,7 +60,8 @@ pub struct Stop;
 
 /// The ledger, as a running contract uses it.
 pub trait Host {
-    /// Charges work, and returns the work that is left.
+    /// Deducts `work`, in the ledger's unit of computation, from the call's budget. Returns the
+    /// remaining budget.
     ///
     /// # Errors
     ///

@@ -44,7 +44,8 @@ pub struct Instrumented {
     pub methods: Vec<String>,
     /// The imported functions, in order.
     pub imports: Vec<Function>,
-    /// The work of compiling and instantiating the module.
+    /// The cost of compiling and instantiating the module, in the ledger's unit of computation
+    /// ("work").
     pub load_work: u64,
 }
 
@@ -88,7 +89,8 @@ struct Rewriter {
 }
 
 impl Rewriter {
-    /// Bounds the items of a section before the validator spends time on them.
+    /// Rejects a section that declares too many items, before the validator spends time on them.
+    /// Also adds the items to the module's loading cost.
     fn check_item_count(&mut self, payload: &Payload<'_>) -> Result<(), InvalidCode> {
         let (count, max, what) = match payload {
             Payload::TypeSection(all) => {

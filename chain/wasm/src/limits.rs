@@ -8,7 +8,8 @@ pub(crate) const MAX_PAGES: u64 = 64;
 /// deepest operand stack, plus [`FRAME_OVERHEAD`].
 pub(crate) const MAX_STACK: u32 = 16 << 10;
 pub(crate) const FRAME_OVERHEAD: u32 = 16;
-/// Number of steps in one unit of the ledger's work.
+/// Number of metered steps that cost one unit of work, the ledger's measure of computation. A
+/// simple instruction takes one step.
 pub(crate) const STEPS_PER_WORK: u64 = 8;
 /// Steps charged for each new page of memory.
 pub(crate) const PAGE_STEPS: u64 = 16 << 10;

@@ -146,7 +146,8 @@ fn call_host(
         .ok_or(Stop)?;
 
     if function == Function::Response {
-        // A response is charged only once, so take it to prevent repeated copies.
+        // The contract pays for the response's bytes only once. Clear the response as it is copied,
+        // so that the contract cannot copy it again for free.
         buffer.copy_from_slice(
             std::mem::take(&mut session.response)
                 .as_bytes()
@@ -199,7 +200,8 @@ impl Program {
 
         let mut cache = cache();
         if cache.len() == MAX_CACHED {
-            // Hashes are uniform, so this evicts a random module.
+            // Evict the module with the next higher hash, wrapping around. Hashes are uniformly
+            // distributed, so this amounts to random eviction.
             let evicted = cache
                 .range(hash..)
                 .chain(&*cache)

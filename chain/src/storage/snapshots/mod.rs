@@ -252,8 +252,9 @@ impl Snapshots {
             .map(|oldest| oldest.index.sequence)
     }
 
-    /// Returns the lowest snapshot height that is worth restoring for a validator at `head`: more than half a
-    /// snapshot interval ahead.
+    /// Returns the lowest height that a snapshot must have to be worth restoring, for a validator
+    /// whose last block is `head`. The snapshot must be more than half a snapshot interval ahead of
+    /// `head`.
     pub(crate) fn min_useful_height(&self, head: Sequence) -> Sequence {
         Sequence(head.0.saturating_add(self.interval / 2).saturating_add(1))
     }
@@ -407,8 +408,9 @@ impl Snapshots {
         }
     }
 
-    /// Deletes the files that belong to no snapshot. Does nothing while a snapshot other than the caller's is
-    /// unfinished.
+    /// Deletes the files that belong to no complete snapshot. Does nothing if another snapshot
+    /// besides the caller's is being taken or fetched, because no index lists that snapshot's files
+    /// yet.
     fn remove_unused_files(&self) -> std::io::Result<()> {
         if self.unfinished.load(Ordering::Relaxed) > 1 {
             return Ok(());

@@ -80,7 +80,8 @@ impl OpeningState {
     }
 }
 
-/// Returns the balances among the `max` entries of a state that start at `from`.
+/// Reads up to `max` state entries, starting at the key `from`, and returns those that are account
+/// balances, with the key at which the next page starts.
 fn balances(state: &dyn State, from: Key, max: usize) -> Result<InheritedBalancesView, StateError> {
     let mut entries = state.entries(from..=[u8::MAX; 32], max + 1)?;
     let mut page = InheritedBalancesView::default();

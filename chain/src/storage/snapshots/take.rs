@@ -32,7 +32,8 @@ pub(crate) fn take(
     )?;
     let (mut ranges, parts): (Vec<_>, Vec<_>) = cut.into_iter().unzip();
     if parts.len() == 1 << part_bits(count) {
-        // No part was split, so the index keeps version 1, which older releases can read.
+        // No part had to be split for its size, so the key ranges need not be listed. An index
+        // without ranges uses format version 1, which older releases can read.
         ranges.clear();
     }
 

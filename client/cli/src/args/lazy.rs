@@ -11,7 +11,8 @@ thread_local! {
     static SKIP_UNNAMED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `define`, and leaves each [`Lazy`] group empty unless an argument of this process names it.
+/// Builds the command definition with `define`, but omits the subcommands of each [`Lazy`] group
+/// whose name is not on this process's command line. This shortens start-up.
 pub(super) fn only_named_groups(define: fn() -> Command) -> Command {
     SKIP_UNNAMED.set(true);
     let command = define();

@@ -83,7 +83,8 @@ pub(crate) fn parse() -> Args {
     parse_valid().unwrap_or_else(parse_with_help)
 }
 
-/// Parses a valid command line without defining the other commands and the help.
+/// The fast path of parsing, which defines only the command groups that the command line names.
+/// Returns `None` if the command line is invalid or asks for help.
 fn parse_valid() -> Option<Args> {
     let command = with_hyphen_values(lazy::only_named_groups(Args::command));
     Args::from_arg_matches(&command.try_get_matches().ok()?).ok()

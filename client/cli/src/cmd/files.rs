@@ -36,8 +36,10 @@ pub(crate) fn read_at_most(file: &Path, max: u64) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-/// Writes secret bytes to stdout for `-`, or else to a file that only its owner can read. Refuses
-/// to overwrite a key, except when `bytes` renew the credential in that file.
+/// Writes secret bytes to a file that only its owner can read, or to stdout if `file` is `-`.
+///
+/// Refuses to overwrite a file that holds a key. The exception is a credential file, which may be
+/// replaced by a renewal of the same credential.
 pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     use std::io::Write;
     use std::os::unix::fs::PermissionsExt;

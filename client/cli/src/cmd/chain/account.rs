@@ -41,8 +41,10 @@ pub(crate) fn account_id_of(account: AccountArg) -> Outcome<AccountId> {
     })
 }
 
-/// Parses an address or an account id. Other text is taken as the path of a key file, if it does
-/// not resemble an address or if that path exists.
+/// Parses an account given as an address, an account id or the path of a key file.
+///
+/// Text that looks like an address but is invalid is an error, unless a file has that path. Any
+/// other text is taken as a path.
 pub(crate) fn parse_account(text: &str) -> Result<AccountArg, String> {
     match text.parse::<AccountId>() {
         Ok(id) => Ok(AccountArg::Name(id.into())),
@@ -96,7 +98,8 @@ impl Recipient {
             return Err(Failure::usage(why).hint("nothing was sent; use the payee's address"));
         }
 
-        // The account that the user meant, if the digits are really a public key.
+        // A public key and an account id look alike in hexadecimal. If the user gave a public key
+        // by mistake, this is the account that they meant.
         let owner = AccountId::of(&self.id.0);
         let genesis = chain.genesis();
         let is_used = async |account: AccountId| {
@@ -138,7 +141,7 @@ pub(crate) fn parse_key(text: &str) -> Result<Hex, String> {
     parse_public_key(text).map(Hex)
 }
 
-/// Loads a key as a signer of `account`, or of its own account.
+/// Loads a key file, to sign for `account`. With `None`, the key signs for its own account.
 pub(crate) fn load_key_for(file: &Path, account: Option<AccountId>) -> Outcome<KeyFile> {
     load_key_file(file).map(|key| key.for_account(account.unwrap_or(key.account())))
 }

@@ -158,7 +158,8 @@ impl AssetLabels {
         })
     }
 
-    /// Describes an action as a request.
+    /// Describes what a transaction body asks the chain to do, with asset symbols and decimal
+    /// amounts.
     pub(crate) async fn describe(chain: &ChainClient, body: &Body) -> String {
         Self::render(chain, |style| description(body, None).render(style)).await
     }

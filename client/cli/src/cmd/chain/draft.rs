@@ -56,7 +56,8 @@ pub(super) fn parse_shared_account(text: &str) -> Result<AccountId, String> {
     }
 }
 
-/// Rejects an output path that holds something other than a `T`, such as a key.
+/// Checks that `out` is safe to overwrite. Fails if it is a non-empty file that does not decode as
+/// a `T`, so that a mistyped path cannot destroy a key file, for example.
 pub(crate) fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Outcome {
     if !out
         .metadata()
@@ -127,7 +128,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
     };
 
     context.format.print(&shown, |shown| {
-        // A summary may leave fields out.
+        // The summary may omit fields, so also print the complete action for the signers to review.
         let action = shown
             .action
             .as_ref()

@@ -190,7 +190,8 @@ pub(crate) async fn audit(
     let to = match to {
         Some(to) => to,
         None => {
-            // Fails with the cause if no validator of this chain responds.
+            // Connect first, so that the user sees the connection error if no validator responds.
+            // The code below discards such errors.
             chain.any().await?;
             let all = chain
                 .statuses()

@@ -237,8 +237,8 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
     }
 }
 
-/// Returns the genesis sections of a new chain. They make the chain restricted: a key without funds
-/// or a permit cannot grow the state.
+/// Returns the module settings for a new chain's genesis. They set `ledger.restricted`, so that an
+/// account with neither funds nor a permit cannot add data to the state.
 pub(super) fn default_sections(channel: Option<&str>) -> Sections {
     let mut sections = channel.map(channels::sections).unwrap_or_default();
     sections.insert(

@@ -94,7 +94,8 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
             .run_query(queries::Holds { from }.decoded_as::<Vec<ListedHold>>())
             .await
         {
-            // Only an auditor's token sees all holds.
+            // Only an auditor's token may list all holds. If that query is refused, ask for the
+            // given account's holds instead.
             Err(wmall_client::ChainError::Refused(_)) if let Some(account) = account => {
                 chain
                     .run_query(

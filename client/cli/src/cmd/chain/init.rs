@@ -258,7 +258,8 @@ pub(crate) async fn provision_validator(
 }
 
 /// Returns a validator's user name in the store. For a channel, the name is prefixed with the
-/// channel's name, so that a member's validators on different chains do not share scopes.
+/// channel's name. Validators with the same name on different chains thus become different users,
+/// and do not share bucket permissions.
 pub(crate) fn store_name(channel: Option<&str>, name: &NodeName) -> Outcome<NodeName> {
     channel.map_or(Ok(name.clone()), |channel| {
         NodeName::new(format!("{channel}-{name}")).map_err(Failure::usage)

@@ -122,8 +122,9 @@ pub(crate) async fn pay(
         })
 }
 
-/// Prints the transaction that used `reference`: a payment by `sender` or, if `sender` is a
-/// merchant, an award, reversal or redemption.
+/// Prints the transaction that used the payment reference `reference`. Looks first for a payment by
+/// `sender`. If `sender` is a merchant, also looks for an award, reversal or redemption of its
+/// loyalty points.
 pub(crate) async fn show_reference(
     context: &Context,
     chain: &ChainClient,

@@ -5,8 +5,9 @@ use wmall_chain_runtime::{ClosingAction, OpenPosition, OpenPositions, descriptio
 
 use super::prelude::*;
 
-/// Returns the id of a closing action. The id is a 128-bit hash of the action, so the validator
-/// that supplies the action cannot substitute another under the same id.
+/// Returns the id by which `wmall chain close` selects the action that ends a position. The id is a
+/// 128-bit hash of the action, so a validator cannot make the user sign a different action from the
+/// one that was listed.
 fn id_of_action(action: &ClosingAction) -> String {
     let hash = blake3::hash(&wmall_ledger::encode(&action.body()));
     hash.to_hex()[..32].into()
@@ -94,7 +95,8 @@ pub(super) async fn list(context: &Context, chain: &ChainClient, account: Accoun
         .print(&ShownPositions { open, ids }, |_| text.clone())
 }
 
-/// Returns the actions that end the sender's positions.
+/// Returns the actions with which the sending account can end its open positions, such as
+/// cancelling an order or withdrawing a stake.
 pub(super) async fn closing_actions(
     chain: &ChainClient,
     args: &ExecuteArgs,

@@ -13,7 +13,8 @@ use super::amount::AssetLabels;
 use crate::cmd::prelude::*;
 use crate::format::Format;
 
-/// Number of the first module of the points protocol, `members`.
+/// Module number of `members`, the first module of the loyalty points protocol. The text form of a
+/// receipt omits the raw events of this and all higher-numbered modules.
 const FIRST_POINTS_MODULE: u16 = 8;
 
 #[derive(Serialize, JsonSchema)]
@@ -209,8 +210,9 @@ pub(crate) async fn print(
             .into_iter()
             .chain(action.clone().map(|action| ("action", action)));
 
-        // Hide the events of the points protocol: they restate the action and the ledger's events.
-        // Debts are the exception, and get their own lines.
+        // Omit the raw events of the modules from `FIRST_POINTS_MODULE` on, because they repeat
+        // what the action and the ledger's own events (module 0) already show. Debts of points are
+        // new information, so they get their own lines.
         let is_shown = |event: &&Event| {
             event.module == 0 || event.module < FIRST_POINTS_MODULE && done.repeats.is_none()
         };

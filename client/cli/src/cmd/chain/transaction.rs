@@ -82,7 +82,8 @@ impl ExecuteArgs {
             .collect()
     }
 
-    /// Whether the transaction goes to a file.
+    /// Whether `--draft` was given, so that the transaction is written to a file instead of being
+    /// sent.
     pub(crate) fn is_draft(&self) -> bool {
         self.draft.is_some()
     }
@@ -124,7 +125,9 @@ async fn is_known(chain: &ChainClient, id: Hex) -> bool {
         .is_ok_and(|status| matches!(status.state, Pending | Ordered | Final))
 }
 
-/// Checks an action before it is sent. Returns `None` for a draft, and if the simulation is skipped or gets no result.
+/// Simulates an action, and fails if the chain would reject it. Returns the plan for sending it.
+///
+/// Returns `None` with `--draft` or `--skip-simulation`, and if the simulation could not be run.
 pub(crate) async fn check(
     chain: &ChainClient,
     action: impl Into<Provable>,
@@ -205,7 +208,8 @@ pub(crate) async fn submit(
 ) -> Outcome {
     let id = transaction.unsigned.id().into();
     let signers = Vec::from_iter(transaction.signatures.iter().map(|signed| signed.key));
-    // A transaction that is sent again may fail the simulation because it has already executed.
+    // Report a failed simulation only if the chain does not know the transaction. One that was sent
+    // before may fail the simulation merely because it has already executed.
     if !args.skip_simulation
         && let Err(rejected @ PlanError::Rejected(_)) =
             chain.check(&transaction.unsigned, &signers).await
@@ -228,7 +232,8 @@ async fn print_acknowledged(
 ) -> Outcome {
     match acknowledged {
         Acknowledged::Ordered(height) => print_ordered(context, id, *height),
-        // The output has the requested form, even if the transaction has become final meanwhile.
+        // With `--until ordered`, report a successful transaction as ordered even if it is already
+        // final, so that the output has the form that the user asked for.
         Acknowledged::Final(proof) if args.until == Until::Ordered && proof.receipt.code == 0 => {
             print_ordered(context, id, proof.header.sequence.0)
         }
@@ -379,8 +384,8 @@ pub(crate) async fn show(
         TransactionState::Unknown => ("not_found", "is unknown"),
         _ => return Ok(()),
     };
-    // These states cannot be proven, so the hint points to `chain statement`, which gives a proven
-    // result.
+    // A validator cannot prove that a transaction was dropped, has expired or is unknown. Before
+    // paying again, the user should therefore check `chain statement`, whose result is proven.
     let hint = "pay again only after the transaction's expiry time, and only if `wmall chain statement` does not \
          show the payment";
     Err(Failure::check(code, format!("transaction {id} {why}")).hint(hint))

@@ -52,7 +52,8 @@ impl ChainCrossing {
     /// Extrapolates when the threshold is reached, assuming that the ratio is proportional to the bytes
     /// needed.
     fn of(ratio_ppm: u64, capacity: &CapacityReport, per_day: u64, now_ms: u64) -> Self {
-        // With too few nodes, the ratio says nothing about the space.
+        // If too few nodes are in service for a pool's redundancy, the completeness ratio does not
+        // measure disk space. Use the actual fill level of the disks instead.
         let present_ppm = if capacity.lacks_nodes() {
             capacity.held_ppm
         } else {
@@ -183,8 +184,9 @@ impl ChainGrowth {
     }
 }
 
-/// Returns the run of contiguous segments that starts at `all[0]` and goes back in height. Other entries are
-/// skipped, because a validator may have uploaded arbitrary names in between.
+/// Returns `all[0]` and the segments that precede it without a gap in block heights, newest first.
+/// Entries that do not fit are skipped, because a validator may have uploaded files with arbitrary
+/// names.
 fn contiguous_run(all: &[(ArchiveName, u64)]) -> Vec<(ArchiveName, u64)> {
     let mut run: Vec<(ArchiveName, u64)> = Vec::new();
     for (name, size) in all {

@@ -97,8 +97,9 @@ pub(super) fn all_findings(
 ) -> Vec<Finding> {
     let mut findings = survey.findings(&[chain_health(statuses), others].concat());
 
-    // Only validators know when deletion is safe again. If none are configured, the default advice explains
-    // what to check.
+    // Deletion is suspended after a metadata restore. If the validators report that resuming it
+    // could lose archived blocks, advise keeping it suspended. If no validators are configured, the
+    // default advice explains what to check.
     if survey.status.deletion_held && harm_of_deletion(statuses, store.topology().version).is_some()
     {
         keep_deletion_held(&mut findings);
@@ -143,7 +144,8 @@ pub(crate) async fn validator_statuses(
     })
 }
 
-/// Returns the links between the store's nodes, if the cluster measures them.
+/// Returns measurements of the network links between the store's nodes. The result is empty below
+/// feature level `WIDE_AREA`, which introduces these measurements.
 pub(crate) async fn store_network(
     store: &Client,
     status: &ClusterStatus,
@@ -191,7 +193,8 @@ pub(super) async fn archive_bucket(store: &Client) -> Result<Option<BucketName>,
         .find(wmall_archive::is_long_bucket))
 }
 
-/// Returns the findings about the validators' links and the ledger's backlog.
+/// Returns the health findings about the network links between validators, and about overdue or
+/// failed actions on the ledger.
 async fn chain_findings(context: &Context) -> Vec<Finding> {
     let Ok(chain) = context.chain() else {
         return Vec::new();

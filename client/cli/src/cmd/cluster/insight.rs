@@ -1,4 +1,5 @@
-//! Fetches the leader's reports for operators, and prints their trees and tables.
+//! Fetches the metadata leader's reports on health and usage. Formats their tables, and the trees
+//! that group each finding under its cause.
 
 use serde::de::DeserializeOwned;
 use wmall_client::{Client, ClientError};

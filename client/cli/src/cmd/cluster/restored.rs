@@ -220,8 +220,8 @@ impl RestoreReview<'_> {
     }
 }
 
-/// Prints the settings to review. Unless `dry_run` is set, then lifts the hold on access through
-/// gateways.
+/// Prints the settings that a metadata restore has reverted, for the operator to review. A restore
+/// also suspends access through gateways, which this then allows again, unless `dry_run` is set.
 pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(), Failure> {
     let store = context.connect().await?;
     let level = store.status().await?.feature_level;

@@ -51,7 +51,8 @@ pub(super) fn needs_upgrade() -> RpcError {
     .hint("upgrade them first")
 }
 
-/// Returns the scenario in the form that releases before 0.4.0 know, if it only adds and removes nodes.
+/// Converts the scenario to a `CapacityPlan`, which metadata nodes before release 0.4.0 understand.
+/// Returns `None` if the scenario does more than add and remove nodes.
 fn as_node_plan(mut scenario: Scenario) -> Option<CapacityPlan> {
     let add = scenario.add.drain(..).map(|new| NewNodes {
         count: new.count,

@@ -47,8 +47,8 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
     let (survey, gateways) = tokio::join!(survey(&store), store.traffic());
     let survey = survey?;
 
-    // Only table output needs these, so scripts that ask for other formats do not wait for
-    // validators.
+    // Only table output shows changed settings and validator statuses. Skip fetching them for other
+    // formats, so that scripts do not wait for the validators.
     let (changed, validators) = match context.format {
         Format::Table => (
             changed_settings(&store, &survey.status).await,

@@ -109,7 +109,8 @@ async fn unchecked_validators(
     if context.client_config()?.chain.is_some() {
         return Ok(None);
     }
-    // A viewer cannot list buckets.
+    // Ignore errors, because a user with the viewer role may run this command but may not list
+    // buckets.
     let archive = super::health::archive_bucket(store)
         .await
         .unwrap_or_default();
@@ -376,7 +377,8 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
     let present = releases.feature_level;
     let level = match releases.known_by_all {
         Some(level) if level > present => level,
-        // Try the next level anyway: the rejection names the node that blocks it.
+        // Not every node reports support for a higher level. Request the next level anyway, because
+        // the rejection tells the user which node blocks it.
         None => present + 1,
         Some(_) if LEVELS.iter().any(|(level, _)| *level > present) => present + 1,
         Some(_) => {

@@ -1,5 +1,6 @@
-//! Sums an attestor's samples of the store per period, and derives each node's reported figures
-//! from the sums.
+//! Accumulates the measurements behind the storage rewards. An attestor regularly samples what each
+//! disk stores. This module sums the samples of each reward period, and derives the figures that
+//! the attestor reports to the chain for each data node.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +18,11 @@ struct DiskSums {
     samples: u64,
     /// The number of samples in which the disk was available.
     available: u64,
-    /// Bytes that survive 0, 1 and 2 losses.
+    /// The disk's stored bytes, summed over the samples and split by redundancy. The index is the
+    /// number of lost pieces that the data can survive: 0, 1 or 2.
     bytes: [u128; 3],
-    /// The numbers of passed and failed challenges.
+    /// How many storage challenges the disk passed and failed, in that order. A challenge checks
+    /// that the disk still has its data.
     challenges: (u64, u64),
     was_quarantined: bool,
 }
@@ -36,10 +39,11 @@ type ChallengeCounts = BTreeMap<DiskKey, (u64, u64)>;
 /// The content of an attestor's state file.
 #[derive(Debug, Default, Encode, Decode)]
 pub(super) struct Measurements {
-    /// The open period and the one before it, by number.
+    /// The sums of the current reward period and of the previous one, by period number.
     periods: BTreeMap<u32, PeriodSums>,
-    /// The metadata leader's challenge counters in the last sample, with the id of the tally that
-    /// they belong to.
+    /// The metadata leader's cumulative challenge counters as of the last sample, with the sample's
+    /// `tally` id. A new leader counts from zero under a new id, so counters are comparable only if
+    /// their ids match.
     last_counts: Option<(u64, ChallengeCounts)>,
 }
 
@@ -59,9 +63,10 @@ impl Measurements {
         let sums = self.periods.entry(period).or_default();
         sums.samples += 1;
         for disk in &sample.disks {
-            // Find the baseline to subtract from the cumulative counters. The first sample is its
-            // own baseline, because its challenges predate the measurement. A new leader counts
-            // from 0.
+            // The challenge counters are cumulative, so subtract their values in the previous
+            // sample. The very first sample adds nothing, because its challenges predate the
+            // measurement. If `tally` has changed, a new leader has counted from 0, so nothing is
+            // subtracted.
             let (passed, failed) = match &before {
                 None => disk.challenges,
                 Some((tally, counts)) => counts

@@ -184,8 +184,8 @@ impl EvmCommand {
 }
 
 impl StablecoinArgs {
-    /// Returns the vault of `--gateway`, or else the only vault. Fails if its gateway is not
-    /// active.
+    /// Returns the stablecoin vault of the payment gateway that `--gateway` names. Without that
+    /// option, there must be exactly one vault. Fails if the gateway is not an active member.
     async fn vault(&self, chain: &ChainClient) -> Outcome<Vault> {
         let gateway = match (self.gateway, &overview(chain).await?.vaults[..]) {
             (Some(gateway), _) | (None, &[Vault { gateway, .. }]) => gateway,
@@ -259,6 +259,8 @@ async fn deploy(
     .await
 }
 
+/// Runs `wmall evm cover`, which gives up `units` of the sender's WMALL to back ERC-20 tokens that
+/// have no WMALL locked for them. Fails if less than `units` is unbacked.
 async fn cover(context: &Context, units: u64, node: &EvmNodeArgs, args: &ExecuteArgs) -> Outcome {
     let chain = &context.chain()?;
     let status = TokenContract::open(&node.node()?, &bridge(chain).await?.token)

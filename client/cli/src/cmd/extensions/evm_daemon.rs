@@ -154,7 +154,8 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
     }
 }
 
-/// Pauses the bridge on the ledger and on the token concurrently, since either chain may be down.
+/// Pauses both sides of the bridge: the module on the ledger, and the token contract on the EVM
+/// chain. The two requests run concurrently, so that a chain that is down does not delay the other.
 pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outcome {
     let daemon = open_daemon(context)?;
     let signer = daemon.signer();
@@ -217,8 +218,8 @@ pub(super) async fn deploy_vault(context: &Context, args: VaultArgs) -> Outcome 
         return Err(Failure::usage(why).hint("lower --daily-limit"));
     }
 
-    // Plan with placeholder values first, so that no gas is spent if the ledger would reject the
-    // vault.
+    // Simulate registering the vault on the ledger, with placeholder values, before deploying it.
+    // No gas is then spent on a vault that the ledger would reject.
     chain
         .planner(&key)
         .plan(

@@ -196,8 +196,9 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
             shown.token = status.await.map_err(|why| warn(token.address, why)).ok();
         }
 
-        // Read the ledger again after the token, so that the ledger's totals include every minted
-        // transfer.
+        // Fetch the bridge's totals from the ledger again, now that the token's supply has been
+        // read. The earlier totals could miss a transfer that was minted in between, which would
+        // look unbacked.
         if let Some(token) = shown.token
             && let unbacked @ 1.. = token.unbacked(&bridge(chain).await?)
         {
@@ -267,7 +268,8 @@ async fn outbound_crossing(
 }
 
 impl Crossing {
-    /// Returns a burn or a deposit that has just been mined.
+    /// Creates the status of a token burn or vault deposit that is in an EVM block, but not final
+    /// yet.
     pub(super) fn mined(mined: &Mined, to: AccountId, amount: String) -> Self {
         Self {
             id: mined.hash,

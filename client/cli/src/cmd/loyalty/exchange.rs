@@ -36,7 +36,9 @@ pub(crate) struct TradeArgs {
 }
 
 impl TradeArgs {
-    /// Trades points of `merchant`.
+    /// Quotes and sends a trade of `--points` of `merchant`'s loyalty points. `trade` builds the
+    /// kind of trade from the merchant's account. The worst acceptable result is `--limit`, or else
+    /// the quote adjusted by the slippage.
     pub(crate) async fn run(
         self,
         context: &Context,

@@ -136,7 +136,8 @@ pub(crate) enum StaffCommand {
 
 const COLUMNS: &[&str] = &["id", "name", "roles", "status", "account"];
 
-/// Returns the frozen accounts. A member that is revoked can be frozen too.
+/// Returns the accounts of the frozen members. A member's status alone does not show this, because
+/// a revoked member may or may not be frozen.
 async fn frozen_accounts(chain: &ChainClient) -> Outcome<Vec<AccountId>> {
     Ok(chain
         .query_if_known(queries::FrozenMembers {})
@@ -222,14 +223,17 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
     propose(context, chain, act.body(), &args.out).await
 }
 
-/// Warns if resuming a member now would unlock the key that the council is about to replace. The
-/// ledger allows the resumption, because it is the only way to withdraw a mistaken recovery.
+/// Warns if the council is replacing a suspended member's key, and the new key does not apply yet.
+/// Ending the suspension now would let the old key pay again, and cancel the replacement.
+///
+/// The ledger still allows this, because it is the only way to withdraw a mistaken replacement.
 async fn warn_of_pending_key(chain: &ChainClient, account: &AccountId) {
     const RISK: &str = "if this decision takes effect before that, the old key can pay again, \
                         and can cancel the recovery";
 
     let Ok(found) = chain.guarded(account, None).await else {
-        // After the handover, a proposer's token may not see the request.
+        // Once the association has taken over from the council, the proposer's RPC token may lack
+        // the right to see key recovery requests. Print a general warning in that case.
         return eprintln!(
             "warning: if the member's key is being replaced, check when the new key applies; {RISK}"
         );

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::merchant::parse_member;
 use crate::cmd::chain::prelude::*;
 
-/// Maps each member number to the reference of one of that member's sales, if the file gives a
-/// reference.
+/// Maps each customer's member number to the receipt reference of one sale to that customer, if the
+/// file gives one. The sale identifies the customer's card when the old member secret is lost.
 type MemberNumbers = BTreeMap<String, Option<String>>;
 
 fn unquoted(cell: &str) -> &str {
@@ -47,8 +47,8 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<MemberNumbers, Stri
             continue;
         }
 
-        // A member's card can move to the new secret only once, so reject any line that may have
-        // the wrong number.
+        // The card of the referenced sale will be assigned to this member number, and a card can be
+        // moved to the new secret only once. So reject any line whose number may be wrong.
         if profile.member(&number)?.is_none() {
             return Err(format!("{line:?}: the number stands for a guest"));
         }

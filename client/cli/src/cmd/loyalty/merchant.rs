@@ -100,8 +100,8 @@ pub(crate) struct SecretArgs {
 }
 
 impl SecretArgs {
-    /// Returns the member secret, after checking it against the fingerprint in the merchant's
-    /// points program.
+    /// Loads the member secret, with which the merchant hashes its customers' member numbers. Fails
+    /// unless it matches the fingerprint that the merchant's points program has on the chain.
     pub(crate) fn load_verified(
         &self,
         program: &Program,

@@ -1,5 +1,8 @@
-//! `wmall points rotate-secret`: replaces the member secret, and moves each member's card to the id
-//! that the new secret derives from its number.
+//! `wmall points rotate-secret`: replaces the secret with which a merchant hashes its customers'
+//! member numbers.
+//!
+//! The ledger stores each customer's balance (a "card") under that hash, so every card must move to
+//! the id that the new secret derives from the customer's number.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_chain_api::{Hex, MemberSecret};
@@ -51,8 +54,11 @@ async fn rotation_height(chain: &ChainClient, merchant: &AccountId) -> Outcome<O
     Ok(chain.query_if_known(query).await?.flatten())
 }
 
-/// Returns the id of the card that a sale was booked on. Card ids are public, so no secret is
-/// needed. Fails if the sale was booked after the height `rotation`.
+/// Returns the id of the customer's card on which the sale with this reference was booked. Card ids
+/// are public, so this works without the member secret.
+///
+/// `rotation` is the block height at which the secret was replaced. Fails for a later sale, whose
+/// card is already under the new secret.
 async fn card_of_sale(
     chain: &ChainClient,
     merchant: &AccountId,
@@ -72,8 +78,9 @@ async fn card_of_sale(
             .hint("copy the reference from the customer's receipt; nothing was changed"));
     };
 
-    // A sale after the rotation is on a card that already belongs to a number under the new secret.
-    // Heights on a predecessor chain cannot be compared with `rotation`.
+    // Reject a sale that was booked after the secret was replaced, because its card already belongs
+    // to a member number under the new secret. A sale on a predecessor chain is exempt, since that
+    // chain's heights cannot be compared with `rotation`.
     let is_later = rotation.is_some_and(|rotation| height > rotation)
         && ran_on_this_chain(chain, transaction.into(), height).await?;
     if is_later {
@@ -249,8 +256,9 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     Ok(())
 }
 
-/// Describes the points, debts and wallet links on the merchant's member cards other than `moved`.
-/// Returns `None` if there are none.
+/// Describes what remains on the merchant's customer cards that are not in `moved`: points, debts
+/// and wallet links. Subtracts the cards in `moved` from the merchant's totals, and returns `None`
+/// if nothing remains.
 async fn describe_unlisted_cards(
     chain: &ChainClient,
     merchant: &AccountId,

@@ -322,7 +322,8 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
                     .0
                 }
                 None => {
-                    // Only the merchant may see its shop's lines before the period closes.
+                    // Add the statement lines for the merchant's shop sales. Only the merchant may
+                    // query them while the period is open, so omit them if the query fails.
                     let sales = chain
                         .run_query(queries::Sales {
                             merchant: member.account,

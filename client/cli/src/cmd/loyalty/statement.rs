@@ -215,8 +215,11 @@ impl ShownSettlement {
         Self { liability, ..self }
     }
 
-    /// Returns the rows for the points liability: each movement, with its base units in the count
-    /// column, and then the liability and its cover in POINT.
+    /// Returns the statement's rows about the points that the merchant owes its customers.
+    ///
+    /// There is one row per kind of movement, with the points in base units in the `count` column.
+    /// Two rows in POINT follow: the value of the outstanding points (`liability`), and the deposit
+    /// needed to back them (`cover`).
     fn liability_rows(&self) -> Vec<Vec<String>> {
         let Some(owed) = self.liability else {
             return Vec::new();

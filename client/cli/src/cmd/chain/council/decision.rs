@@ -72,7 +72,8 @@ fn module_action(Unsigned { sender, body, .. }: &Unsigned, summary: String) -> O
     })
 }
 
-/// Whether the association has the council's powers. This is false if no validator responds.
+/// Whether the council has handed its powers over to the association of members, so that decisions
+/// need a proposal and a vote. Returns false if no validator responds.
 pub(super) async fn is_handed_over(chain: &ChainClient) -> bool {
     chain
         .association()
@@ -235,7 +236,8 @@ impl Decision {
     }
 
     fn describe(&self, change: &str) -> String {
-        // A summary may leave fields out.
+        // A module's summary may omit fields, so also print the complete action for the signers to
+        // review.
         let change = match &self.act {
             ShownAct::Module { name, action, .. } => {
                 format!(

@@ -126,9 +126,11 @@ pub(crate) enum CouncilCommand {
     },
 }
 
-/// Number of nonce lanes for drafts other than membership changes and upgrades. Those two kinds
-/// share lane 0: each such draft depends on the complete validator set, so executing one must
-/// invalidate the others.
+/// Number of nonce lanes that ordinary council drafts rotate through, so that several can be
+/// pending at once.
+///
+/// Lane 0 is reserved for membership changes and upgrades. Each of those depends on the complete
+/// validator set, so executing one must invalidate the others, which sharing a lane ensures.
 const PARAMETER_LANES: u8 = MAX_LANES as u8 - 1;
 
 pub(crate) async fn run(
@@ -158,8 +160,8 @@ pub(crate) async fn run(
 
             keys.retain(|key| !remove.iter().any(|removed| removed.0 == *key));
             keys.extend(joining.iter().map(|ready| ready.key));
-            // Validate the set here, because the simulation stops before this check while another
-            // change is pending.
+            // Validate the new validator set locally. While another membership change is pending,
+            // the simulation in `draft` fails for that reason first, and never checks the set.
             ValidatorSet::new(Epoch(0), keys.clone()).map_err(|why| {
                 invalid_draft(format!("this set of validators is invalid: {why}"))
             })?;
@@ -360,7 +362,7 @@ fn next_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
         .and_then(|text| text.trim().parse().ok());
     let lane = last.unwrap_or_else(|| wmall_runtime::random::bytes::<1>()[0]) % PARAMETER_LANES + 1;
 
-    // The directory of the configuration may be read-only.
+    // Ignore a failure to save the lane, because the configuration's directory may be read-only.
     let _ = std::fs::write(&file, format!("{lane}\n"));
     Ok(lane)
 }
@@ -391,7 +393,8 @@ async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction
                     .hint(why.result().hint),
             );
         }
-        // Anyone may draft a decision, but not every token may simulate one.
+        // The validator refused to simulate the decision, which the role of this client's RPC token
+        // may not allow. Anyone may still draft a decision, so only warn.
         Err(PlanError::Send(wmall_client::SendError {
             error: why @ wmall_client::ChainError::Refused(_),
             ..

@@ -7,8 +7,11 @@ use wmall_ledger::{decode, show_key};
 use super::decision::is_handed_over;
 use crate::cmd::prelude::*;
 
-/// Rejects the upgrade to protocol 4 while an election can be open. That protocol counts the turnout of an
-/// election that began before it as zero, and a released protocol cannot change.
+/// Rejects the upgrade to protocol 4 if an election is open, or will open before the upgrade
+/// proposal takes effect.
+///
+/// Protocol 4 counts a turnout of zero for an election that began under an earlier protocol, which
+/// voids its votes. A released protocol cannot be changed, so the client guards against this.
 async fn check_no_election(chain: &ChainClient) -> Outcome {
     if !is_handed_over(chain).await {
         return Ok(());

@@ -18,7 +18,7 @@ pub(super) struct Attestor<'a> {
     pub(super) key: KeyFile,
     pub(super) state_file: PathBuf,
     pub(super) measurements: Measurements,
-    /// The open period, as of the last response of a validator.
+    /// Number of the current reward period, as a validator last reported it.
     pub(super) period: Option<u32>,
     /// The time between two samples.
     pub(super) sample_interval: Duration,
@@ -36,7 +36,8 @@ impl Attestor<'_> {
         )
     }
 
-    /// Reports on the period that ended last, unless that has been done.
+    /// Sends the chain this attestor's figures for the reward period that ended last. Does nothing
+    /// if they were already sent, or if that period has no samples.
     async fn report(&mut self) -> Outcome {
         let overview = self.chain.rewards().await?;
         let own_account = self.key.account();
@@ -82,7 +83,8 @@ impl Attestor<'_> {
             nodes.push((is_registered, figures));
         }
 
-        // A report holds at most `MAX_NODES` nodes, so registered nodes take priority.
+        // A report holds at most `MAX_NODES` nodes, so prefer the nodes that have registered a
+        // payout account.
         nodes.sort_by_key(|(is_registered, _)| !is_registered);
         let mut nodes = Vec::from_iter(
             nodes
