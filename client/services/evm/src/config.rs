@@ -32,7 +32,9 @@ pub struct Config {
     pub relay: bool,
     /// The highest price of gas.
     pub max_fee_gwei: u64,
-    /// The number of payouts that a successor chain has lost, once the operator has accounted for them.
+    /// The number of the vault's payouts that the ledger has no record of, because it was restarted
+    /// as a successor chain without its last blocks. The gateway stops withdrawals until the
+    /// operator has accounted for these payouts and entered their number here.
     pub lost_payouts: u64,
     /// The pause between two passes of the daemon's work loop.
     #[serde(rename = "poll", with = "duration")]

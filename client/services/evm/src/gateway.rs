@@ -100,7 +100,8 @@ impl<'a> Gateway<'a> {
         let owed = self.pay_queued(&mut queue.payouts, burnt, problems).await?;
 
         let unexplained = paid.saturating_sub(burnt.saturating_sub(self.vault.first_payout));
-        // An excessive `lost_payouts` would hide a payout made with a stolen key.
+        // Warn if `lost_payouts` exceeds the number of payouts that the ledger really lacks. The
+        // surplus would let a payout made with a stolen key go unnoticed.
         if unexplained < lost_payouts
             && queue.payouts.open.is_empty()
             && queue.payouts.next >= burnt
@@ -143,7 +144,8 @@ impl<'a> Gateway<'a> {
         Ok(balance)
     }
 
-    /// Mints the POINT for a finalized deposit. The reference makes this idempotent.
+    /// Mints the POINT for a finalized deposit. The mint carries a reference that names the
+    /// deposit, so a repeated call mints nothing more.
     async fn credit_deposit(&self, number: u64) -> Result<()> {
         let (to, units) = self.contract.deposited(number, At::Finalized).await?;
         if is_reserved(&to) {
@@ -269,8 +271,9 @@ impl<'a> Gateway<'a> {
 
         let mut paid = 0;
         for listed in open {
-            // The list can be ahead of the proofs or behind them, so skip a withdrawal without a
-            // proof. The ledger's health report shows withdrawals that stay open.
+            // The list and the proof may come from different block heights, so a listed withdrawal
+            // may have no proof. Skip it for now. If it stays open, the ledger's health report
+            // shows it.
             let Ok(Some(withdrawal)) = self.proven_withdrawal(&WITHDRAWALS, listed.id).await else {
                 continue;
             };
@@ -326,7 +329,8 @@ impl<'a> Gateway<'a> {
             Ok(_) if status.balance < owed.saturating_add(*units) => {
                 Err(invalid("earlier payouts need the vault's coins"))
             }
-            // A successor chain can lack the burn of a withdrawal that was paid.
+            // `AlreadyDone` means that the vault has paid, but the ledger was restarted as a
+            // successor chain and lost the burn. The POINT must still be burnt.
             Ok(_) | Err(EvmError::Reverted(Revert::AlreadyDone)) => {
                 Ok(PayoutDecision::Pay { calldata: call })
             }

@@ -45,8 +45,8 @@ pub async fn vault_of(chain: &ChainClient, gateway: &AccountId) -> Result<Vault>
         .ok_or_else(|| not_found("the gateway has no stablecoin vault"))
 }
 
-/// Runs a query. One call in four goes to a random validator, so that the nearest validator cannot
-/// hide work for long.
+/// Runs an unverified query, such as one for open transfers. One call in four goes to a random
+/// validator, so that the nearest validator cannot stall the daemon for long by omitting items.
 pub(crate) async fn query_work<Q: TypedQuery>(
     chain: &ChainClient,
     query: Q,

@@ -220,7 +220,8 @@ impl Node {
     pub async fn finally_created(&self, Mined { hash, .. }: Mined) -> Result<EvmAddress> {
         let wait = async {
             loop {
-                // The receipt is read second, so that it is not from a block that has been replaced.
+                // Read the finalized block before the receipt. In the other order, a reorganisation
+                // between the two reads could replace the receipt's block unnoticed.
                 if let Ok(finalized) = self.block("finalized").await
                     && let Ok(Some(mined)) = self.mined(hash).await
                     && mined.block <= finalized.number

@@ -24,7 +24,8 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    /// Opens the new items below `length` while there is room, and returns all open items.
+    /// Moves `next` towards `length`, the queue's length, and adds each item passed to the
+    /// unfinished items, up to `MAX_OPEN`. Returns all unfinished items.
     pub(crate) fn advance(&mut self, length: u64) -> BTreeSet<u64> {
         while self.next < length && self.has_room() {
             self.open.insert(self.next);

@@ -246,7 +246,8 @@ impl Signer<'_> {
     /// Submits the missing attestations and checks the bridge's health. Returns the number of the
     /// finalized block.
     pub(crate) async fn pass(&self, problems: &mut Problems) -> Result<u64> {
-        // The ledger is read second, so that it has every transfer that the block has minted.
+        // Read the EVM block before the ledger. Every transfer that was minted up to that block is
+        // then already in the ledger's state.
         let block = self.wallet.node.block("finalized").await?;
         let bridge = bridge(self.chain).await?;
         let token = TokenContract::open(&self.wallet.node, &bridge.token).await?;

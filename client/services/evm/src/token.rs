@@ -14,7 +14,8 @@ use crate::messages::signer_words;
 use crate::node::{At, Mined, Node};
 use crate::wallet::Wallet;
 
-/// The ERC-20 contract, on a node of the right chain.
+/// A client of the WMALL ERC-20 contract. Its EVM node has been checked to serve the contract's
+/// chain.
 pub struct TokenContract<'a> {
     node: &'a Node,
     address: EvmAddress,
@@ -150,7 +151,8 @@ impl<'a> TokenContract<'a> {
         Ok((AccountId(to), to_number(units)))
     }
 
-    /// Returns the number of a transaction's burn. It can change until the block is final.
+    /// Returns the sequence number that the contract gave to the burn in a transaction. A
+    /// reorganisation can change that number until the transaction's block is final.
     pub fn burn_in(&self, mined: &Mined) -> Option<u64> {
         mined.first_event_argument(self.address, "Burnt(uint256,bytes32,uint64)")
     }
@@ -192,7 +194,7 @@ impl<'a> TokenContract<'a> {
         .await
     }
 
-    /// Burns the wallet's tokens for an account of the ledger.
+    /// Burns `units` of the wallet's tokens, to move that amount to the ledger account `to`.
     pub async fn burn(&self, wallet: &Wallet, to: AccountId, units: u64) -> Result<Mined> {
         self.send(wallet, "burn(bytes32,uint64)", &[Word(to.0), uint(units)])
             .await

@@ -15,7 +15,8 @@ use crate::error::{EvmError, Result, Revert, invalid};
 use crate::node::{At, Mined, Node};
 use crate::wallet::Wallet;
 
-/// A gateway's vault, on a node of the right chain.
+/// A client of a gateway's vault contract. Its EVM node has been checked to serve the contract's
+/// chain.
 pub struct VaultContract<'a> {
     node: &'a Node,
     address: EvmAddress,
@@ -29,7 +30,8 @@ pub struct VaultTerms {
     pub price: String,
     /// The account that can take the coins out, and replace the daemon's key.
     pub owner: EvmAddress,
-    /// The limit of a day's payouts, and of one deposit.
+    /// The most that the vault pays out in one day, in base units of POINT. It is also the largest
+    /// single deposit.
     pub daily_limit: u64,
     /// The smallest deposit or withdrawal.
     pub minimum: u64,
@@ -63,8 +65,9 @@ pub struct VaultStatus {
     pub balance: u64,
 }
 
-/// Returns the id under which a vault pays a withdrawal. Unlike the withdrawal's number, the id
-/// stays the same on a successor chain.
+/// Returns the id under which a vault pays a withdrawal. It is a hash of the withdrawal's contents,
+/// so it stays the same if the ledger is restarted as a successor chain, whereas the withdrawal's
+/// number may change.
 pub fn payout_id(holder: &AccountId, units: u64, reference: &str) -> Hex {
     Hex(keccak(
         &[&holder.0[..], &units.to_be_bytes(), reference.as_bytes()].concat(),
@@ -123,7 +126,8 @@ impl<'a> VaultContract<'a> {
         }
     }
 
-    /// Creates a vault whose daemon has the wallet's key.
+    /// Deploys a vault contract. The wallet's key becomes the key with which the gateway's daemon
+    /// pays withdrawals.
     pub async fn deploy(
         wallet: &Wallet,
         gateway: AccountId,
@@ -218,7 +222,8 @@ impl<'a> VaultContract<'a> {
         Ok((AccountId(to), to_number(units)))
     }
 
-    /// Returns the number of a transaction's deposit. It can change until the block is final.
+    /// Returns the sequence number that the vault gave to the deposit in a transaction. A
+    /// reorganisation can change that number until the transaction's block is final.
     pub fn deposit_in(&self, mined: &Mined) -> Option<u64> {
         mined.first_event_argument(self.address, "Deposited(uint256,bytes32,uint64)")
     }

@@ -78,9 +78,10 @@ impl UnsignedTransaction {
 enum NonceUse {
     /// No block has used the nonce yet.
     Unused,
-    /// A version of the transaction has used the nonce.
+    /// The transaction, or one of its replacements with higher fees, is in a block.
     Mined(Mined),
-    /// The nonce is used, but the node shows none of the versions in a block.
+    /// The nonce is used, but the node finds neither the transaction nor any of its replacements in
+    /// a block.
     UsedByUnknown,
 }
 
@@ -154,8 +155,9 @@ impl Wallet {
                 .request_quantity("eth_maxPriorityFeePerGas", json!([]))
                 .await?,
         );
-        // Add at most half of the gap between the base fee and the cap, to leave room for
-        // replacements.
+        // Allow for the base fee to double, but use at most half of the gap between the base fee
+        // and the fee cap. The rest of the gap is needed to resend a stuck transaction with higher
+        // fees.
         let max_fee = (base_fee + base_fee.min((self.fee_cap_wei() - base_fee) / 2) + tip)
             .min(self.fee_cap_wei());
         self.check_funds(max_fee * u128::from(gas)).await?;
@@ -221,7 +223,9 @@ impl Wallet {
                 .await
             {
                 Err(rejected @ EvmError::Rejected(_)) if versions.is_empty() => {
-                    // A transaction from before a restart may have higher fees.
+                    // The node may have rejected this transaction because one with the same nonce
+                    // and higher fees is still pending from before a restart. In that case, raise
+                    // the fees and retry.
                     let is_outbid = self.replaces_pending
                         && (self.nonce("latest").await?..self.nonce("pending").await?)
                             .contains(&nonce);

@@ -26,7 +26,8 @@ const COPY_HEADERS: NameList = "copy-source copy-source-if-match copy-source-if-
                      tagging-directive";
 const LISTING_PARAMETERS: NameList = "continuation-token delimiter encoding-type fetch-owner key-marker list-type marker max-keys \
                         max-uploads prefix start-after upload-id-marker uploads version-id-marker versions";
-/// Standard headers that would restrict a change, but are not implemented.
+/// Standard HTTP headers that make a write partial or conditional. They are not implemented, so a
+/// write that has one is rejected.
 const RESTRICTIONS: [&str; 2] = ["content-range", "if-unmodified-since"];
 
 /// Returns an operation's own parameters and headers.
@@ -110,7 +111,9 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
     };
 
     for (name, value) in &Query::parse(uri.query().unwrap_or_default()).0 {
-        // S3 ignores parameters that start with `x-`, and selects an operation by a parameter without a value.
+        // Two kinds of unknown parameter are harmless. S3 ignores those that start with `x-`. In a
+        // read, one with a value is also allowed, because S3 selects an operation by a parameter
+        // without a value, such as `?acl`.
         if !(is_listed_in(parameters, name)
             || is_listed_in("x-* X-* content-md5 content-type", name)
             || is_read && !value.is_empty())

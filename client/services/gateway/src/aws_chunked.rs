@@ -38,7 +38,7 @@ enum ParserState {
 /// Parses an `aws-chunked` body incrementally, and reframes it for `s3s`.
 pub(crate) struct ChunkFramer {
     is_signed: bool,
-    /// Bytes of the declared length that no chunk has claimed yet.
+    /// The value of `x-amz-decoded-content-length`, minus the sizes of the chunks seen so far.
     left: u64,
     state: ParserState,
     /// Small frames of a signed body that have not been passed on yet.

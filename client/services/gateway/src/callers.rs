@@ -16,11 +16,12 @@ use crate::conditions::header;
 use crate::config::{ConfigFile, Limits};
 use crate::memory::{MemoryBudget, MemoryShare};
 
-/// The burst allowance, as time at the caller's full rate.
+/// A caller may use this much time's worth of its rate limit at once without being delayed.
 const BURST: Duration = Duration::from_secs(1);
 /// How long a request may be delayed to keep its caller within its rate. Stock clients give up after a few rejections.
 const MAX_DELAY: Duration = Duration::from_secs(2);
-/// Number of callers at which the idle ones are pruned. It exceeds the number of connections.
+/// When this many callers are tracked, those without a running request are removed. The number
+/// exceeds the connection limit, so some are always idle.
 const MAX_CALLERS: usize = 16_384;
 
 /// The client address and scheme of a request, taking the headers of trusted proxies into account.
@@ -160,7 +161,8 @@ impl Callers {
     fn caller(&self, key: Option<KeyId>, address: IpAddr) -> Arc<Caller> {
         let identity = match (key, address) {
             (Some(key), _) => Identity::Key(key),
-            // One subscriber has a whole /64.
+            // An IPv6 subscriber gets a whole /64 network, so all addresses in it count as one
+            // caller.
             (None, IpAddr::V6(address)) => {
                 Identity::Address(Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into())
             }

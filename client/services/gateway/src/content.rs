@@ -33,7 +33,8 @@ const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const WINDOW_BYTES: u64 = 16 << 20;
 const MAX_TRACKED_READS: usize = 16_384;
 const MAX_WINDOW_CHUNKS: u64 = 16;
-/// Longest range that is read by leaves instead of whole chunks.
+/// A range of up to this many bytes is read as individual leaves of a chunk's hash tree, which
+/// avoids fetching the whole chunk.
 const MAX_LEAF_RANGE: u64 = 2 * LEAF as u64;
 
 /// Received buffers are merged if their average length is below this size, because each buffer
@@ -76,7 +77,7 @@ pub(crate) struct SourceFile {
     pub(crate) keys: Option<SealKeys>,
 }
 
-/// A whole chunk, or one of its leaves.
+/// A chunk's id, with the index of one of its leaves, or `None` for the whole chunk.
 type CacheKey = (ChunkId, Option<u32>);
 
 #[derive(Clone)]
@@ -197,7 +198,8 @@ impl Download {
             } else {
                 ACCESS_CHECK_INTERVAL
             };
-            // While the metadata nodes are unreachable, the download continues for as long as its grants last.
+            // Stop only on a permanent error. If the metadata nodes are unreachable, the download
+            // continues until its read grants for the data nodes expire.
             if let Ok(Err(error)) =
                 tokio::time::timeout(limit, self.client.check_access(self.file.id())).await
                 && !error.code().is_transient()

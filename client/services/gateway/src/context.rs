@@ -171,7 +171,8 @@ impl Call {
         )
     }
 
-    /// Rejects a request that may mean something other than the operation to which it was routed.
+    /// Rejects a request that has a parameter or header unknown to `operation`, or whose host and
+    /// path name different buckets. Serving it could do something that the client did not intend.
     pub(crate) async fn check_understood(
         &self,
         operation: &str,

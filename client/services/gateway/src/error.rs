@@ -97,7 +97,8 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
         ErrorCode::NotFound if Mark::NO_UPLOAD.is_on(&reason) => S3::NoSuchUpload,
         ErrorCode::NotFound => S3::NoSuchKey,
         ErrorCode::Locked => S3::AccessDenied,
-        // The cluster's reason names the metadata nodes, so it is replaced.
+        // The cluster's error text names the metadata nodes, which the caller must not see, so send
+        // a generic message.
         ErrorCode::Denied => {
             let message = "the access key lacks the scope or right for this request, or the caller has no key and the object is not public, \
                  or the bucket is sealed and this gateway is not among its readers";

@@ -208,9 +208,9 @@ impl Frontend {
             _ => BodyKind::Xml,
         };
 
-        // The guard runs first, because the body is checked against headers that the guard adds.
-        // Its error is returned only after the body is wrapped, so that a rejected body is still
-        // drained.
+        // `guard::check` must run first, because it adds headers against which the body is checked.
+        // Its error is returned only after the body has been wrapped, because the wrapper reads and
+        // discards the body of a rejected request.
         let signed = guard::check(&mut head.headers, &query, &self.gateway.region);
         let body = request_body::bounded(body, &head.headers, &content, call.clone())?;
         if self.gateway.is_rejected.load(Relaxed) {

@@ -80,7 +80,8 @@ fn copy_query_to_headers(headers: &mut HeaderMap, query: &Query) -> S3Result {
             matches!(name.as_str(), "content-type" | "content-md5"),
             |rest| !NON_HEADER_PARAMETERS.contains(&rest),
         );
-        // The JavaScript SDK signs the checksum of an empty body into a URL that is meant for any body.
+        // The JavaScript SDK puts the CRC32 of an empty body into a presigned URL, although the URL
+        // is meant for any body. Ignore that checksum.
         if !is_header
             || (name.as_str(), value.as_str()) == ("x-amz-checksum-crc32", "AAAAAA==")
                 && query.get("x-amz-sdk-checksum-algorithm").is_some()
@@ -131,7 +132,8 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
             )
         }
         (None, Some(value)) => {
-            // Only one strict form is accepted, so that `s3s` cannot read another list of headers from it.
+            // Accept only one strict format of the `Authorization` header. Otherwise `s3s` might
+            // parse a different list of signed headers from it than the one checked here.
             let fields: Vec<&str> = value
                 .trim_start_matches(ALGORITHM)
                 .split(',')

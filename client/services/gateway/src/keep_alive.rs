@@ -10,11 +10,13 @@ use futures_util::{StreamExt, stream};
 use http::Response;
 use s3s::Body;
 
-/// Time until the response begins, and between two spaces.
+/// How long an operation runs before its response is begun early. After that, one space is sent per
+/// interval to keep the connection alive.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(12);
 const DECLARATION: &[u8] = br#"<?xml version="1.0" encoding="UTF-8"?>"#;
 
-/// Waits for a response. The white space begins only after `is_long` has resolved.
+/// Waits for the response from `responding`. If it is still not ready one `interval` after
+/// `is_long` resolves, responds with status 200 and sends spaces until the real body can follow.
 pub(crate) async fn respond(
     mut responding: BoxFuture<'static, Response<Body>>,
     is_long: impl Future<Output = ()>,

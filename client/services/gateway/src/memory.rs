@@ -64,14 +64,15 @@ pub(crate) struct MemoryShare {
     is_anonymous: bool,
     /// Bytes that the caller holds. Changed only under the lock of `memory`.
     held: AtomicU64,
-    /// Held by the caller's first waiting request.
+    /// Queues the caller's requests that wait for memory. The request at the front of the queue
+    /// holds this lock.
     queue: tokio::sync::Mutex<()>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum LeasePriority {
-    /// The request can proceed without this memory. Spare leases leave most of a share for required
-    /// leases.
+    /// Optional memory, such as for reading ahead. It is granted only while the caller uses little
+    /// memory, so that most of the caller's share remains for `Required` leases.
     Spare,
     Required,
 }
@@ -92,8 +93,8 @@ impl MemoryShare {
         };
         let fits = match need {
             LeasePriority::Spare => held_by_group <= left / 2 && left >= self.memory.total / 8,
-            // An address gets at most half of the anonymous share that other addresses leave
-            // unused.
+            // Anonymous callers share one limit. The extra weight on this caller's own memory
+            // restricts one IP address to half of what the other anonymous callers leave unused.
             LeasePriority::Required if self.is_anonymous => held_by_group + 4 * held <= max_held,
             LeasePriority::Required => held <= max_held,
         };
@@ -151,8 +152,8 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    /// Resizes the lease, and returns whether that succeeded. The lease grows only by
-    /// [spare](Share::spare) memory.
+    /// Resizes the lease, and returns whether that succeeded. Growing has the priority
+    /// `LeasePriority::Spare`, so it fails unless the caller uses little of its share.
     pub(crate) fn resize(&mut self, bytes: u64) -> bool {
         let MemoryShare {
             memory,

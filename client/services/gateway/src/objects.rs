@@ -16,7 +16,8 @@ use crate::content::SourceFile;
 use crate::error::IntoS3;
 use crate::memory::{self, MemoryShare};
 
-/// Size of the cache in bytes. It holds the manifests of 8 TiB in chunks of 4 MiB.
+/// Size of the manifest cache, in bytes. With chunks of 4 MiB, this fits the manifests of files
+/// that total 8 TiB.
 const CACHE_BYTES: u64 = 64 << 20;
 /// Manifests with fewer chunks are not cached: their chunk list arrives with the lookup, and is
 /// quick to verify.
@@ -59,7 +60,8 @@ pub(crate) struct ManifestCache {
 
 impl ManifestCache {
     pub(crate) fn new() -> Self {
-        // An estimate of one item gives one shard, which can hold a manifest as large as the cache.
+        // The cache derives its number of shards from the estimated item count. An estimate of 1
+        // gives a single shard, so one manifest may be as large as the whole cache.
         Self {
             cache: Cache::with_weighter(1, CACHE_BYTES, SizeWeighter),
         }

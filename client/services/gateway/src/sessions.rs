@@ -1,4 +1,5 @@
-//! Caches access keys, each with a client that acts for it. Requests with the same key share that client's batches.
+//! Caches access keys, each with a store client that has the key's rights. Requests with the same
+//! key share that client, so it can batch their calls to the cluster.
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

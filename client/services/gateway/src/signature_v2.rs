@@ -23,7 +23,8 @@ const CREDENTIALS: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];
 const SIGNED_PARAMETERS: &str = "accelerate acl analytics cors delete inventory lifecycle location logging metrics notification object-lock \
                       partNumber policy replication requestPayment response-* restore tagging torrent uploadId uploads \
                       versionId versioning versions website";
-/// Parameters that page through a listing, or that are signed as headers.
+/// Query parameters that are allowed although they are not in the signed query. They carry the
+/// signature itself, control a listing, or are copied into headers that are signed.
 const HARMLESS_PARAMETERS: &str = "AWSAccessKeyId Expires Signature content-md5 content-type continuation-token delimiter encoding-type \
                         fetch-owner key-marker list-type marker max-* part-number-marker prefix start-after upload-id-marker \
                         version-id-marker x-amz-*";

@@ -10,7 +10,8 @@ use s3s::{Body, S3Result, dto, s3_error};
 const TEXT: &str = "#text";
 const MAX_PATH_BYTES: usize = 512;
 
-/// XML to add at the end of a response's root element. `s3s` itself groups elements by name.
+/// XML to add at the end of a response's root element. This keeps different kinds of element
+/// interleaved, whereas `s3s` would group them by name.
 #[derive(Clone)]
 pub(crate) struct ExtraChildren(pub(crate) String);
 

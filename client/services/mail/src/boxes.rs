@@ -81,8 +81,8 @@ fn disclosed_id(name: &ObjectName) -> Option<&str> {
 pub(crate) struct MailStore {
     pub(crate) store: Client,
     pub(crate) bucket: BucketName,
-    /// Striped locks that serialise the updates of an object, so that they conflict only with other
-    /// instances of the service.
+    /// Locks selected by a hash of an object's name. They serialise this process's updates of one
+    /// object, so a compare-and-swap can lose only to another instance of the service.
     locks: [Mutex<()>; 256],
 }
 
@@ -225,7 +225,8 @@ impl MailStore {
             let mut value = value.unwrap_or_default();
             change(&mut value)?;
 
-            // Add a nonce, because two writers that stored equal content would both succeed.
+            // The write condition compares content. Without a nonce, two writers that stored the
+            // same content would both succeed, and one update would be lost.
             let mut unique = serde_json::json!(value);
             unique["nonce"] = u64::from_le_bytes(random::bytes()).into();
             if self.write(name, &unique, condition).await? {
@@ -341,8 +342,9 @@ impl MailStore {
             .list(self.bucket.clone(), prefix.clone(), after, PAGE_SIZE)
             .await?;
 
-        // Clients merge the disclosed copies of a message only within a page, so do not split those
-        // copies across pages.
+        // Both parties can disclose the same message to an arbiter, and clients merge such
+        // duplicates only within a page. Move the copies of the last message to the next page, so
+        // that they stay together.
         let last_disclosed = entries
             .last()
             .filter(|_| has_more)

@@ -21,7 +21,8 @@ use crate::remote::ServiceUrl;
 
 /// The age at which a session is renewed. A session expires after five minutes.
 const SESSION_RENEWAL_AGE: Duration = Duration::from_secs(240);
-/// Maximum number of pages in a disclosure.
+/// Maximum number of pages of an order's messages that one call of `disclose` forwards to an
+/// arbiter.
 const MAX_DISCLOSURE_PAGES: usize = 200;
 
 /// A decrypted message.
@@ -166,7 +167,8 @@ impl<'a> Mailbox<'a> {
             .and_then(ReaderId::new))
     }
 
-    /// Seals a text of 1 to 4,096 bytes to the proven keys of a thread's parties. Send it within ten minutes.
+    /// Encrypts a text of 1 to 4,096 bytes for the parties of a thread, whose public keys are read
+    /// from the chain with proofs. The service accepts the envelope for ten minutes.
     pub async fn seal(&self, thread: Thread, text: &str) -> Result<Envelope> {
         let author = self.key.account();
         let config = self.service.config().await?;
@@ -320,7 +322,8 @@ impl<'a> Mailbox<'a> {
         Ok(Letters { letters, next })
     }
 
-    /// Whether a message's key could sign for its sender at the message's time, on this chain or a predecessor.
+    /// Whether the key that signed a message was authorised for its sender when the message was
+    /// sent. The message may be from this chain, or from an earlier chain that this one continues.
     async fn was_signed(&self, envelope: &Envelope) -> Result<bool> {
         let Header {
             chain,
@@ -392,7 +395,8 @@ impl<'a> Mailbox<'a> {
         .await
     }
 
-    /// Returns the sealed address that an order cites, unless it is deleted.
+    /// Returns the encrypted delivery address of an order, or `None` if the order has none or it
+    /// has been deleted.
     pub async fn address(&self, order: &Order) -> Result<Option<AddressFile>> {
         let sealed: Option<Sealed> = self.call(Call::Address { order: order.id }).await?;
         let file = sealed

@@ -13,7 +13,7 @@ use crate::envelope::Envelope;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Thread {
-    /// With this account, outside any order.
+    /// A conversation with the given account that is not about an order.
     With(AccountId),
     /// Between the buyer and the shop of the order with this number.
     Order(u64),

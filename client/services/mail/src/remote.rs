@@ -155,7 +155,8 @@ impl ServiceUrl {
     }
 }
 
-/// Returns the sender of an invitation link. An address alone is accepted too.
+/// Returns the account that issued an invitation link. Also accepts that account's address without
+/// the rest of the link.
 ///
 /// # Errors
 ///

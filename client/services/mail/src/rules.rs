@@ -8,7 +8,7 @@ use crate::protocol::{Contacts, Relation};
 
 /// Maximum writes per UTC day by an active member.
 pub(crate) const MEMBER_QUOTA: u32 = 5000;
-/// Maximum writes per UTC day by any other account.
+/// Maximum writes per UTC day by an account that is not an active member of the consortium.
 pub(crate) const ACCOUNT_QUOTA: u32 = 200;
 /// Maximum messages per UTC day from one sender to one recipient.
 pub(crate) const PAIR_QUOTA: u32 = 50;

@@ -29,7 +29,8 @@ const MAX_CONCURRENT_CALLS: usize = 128;
 const MAX_SKEW_MS: u64 = 10 * 60_000;
 /// Shorter than a client's timeout, so that the client learns the cause.
 const CALL_TIMEOUT: Duration = Duration::from_secs(25);
-/// Anyone can request a probe, so its result is reused for this long.
+/// How long the result of a health check is cached. Anyone can request a check, and each one writes
+/// to the bucket.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The mailbox service.
@@ -240,8 +241,10 @@ impl MailService {
         }
     }
 
-    /// Returns an account's daily quota. Fails for a non-member without a reader key: registering
-    /// one needs a fee or an allowance, so fresh keys get no free quota.
+    /// Returns an account's daily quota of writes.
+    ///
+    /// Fails for a non-member that has not registered a reader key. Registering costs a fee or uses
+    /// an allowance, so nobody can get more quota for free by generating accounts.
     async fn quota(&self, account: AccountId) -> Result<u32> {
         match self.member(account).await? {
             Some(Member {
@@ -324,7 +327,8 @@ impl MailService {
             return Ok(());
         }
 
-        // This also keeps a sender from renewing the copies of a message as they expire.
+        // Reject a message whose timestamp is far from now. This also stops a sender from resending
+        // an old message to recreate its stored copies as they expire.
         if sent_ms.abs_diff(now_ms()) > MAX_SKEW_MS {
             return Err(invalid(
                 "the message's time is more than ten minutes off; seal it again",
@@ -487,7 +491,8 @@ impl MailService {
         };
         let file = AddressFile::cited(buyer, &delivery, data).map_err(invalid)?;
 
-        // A buyer without holdings must be a member or have a reader key, which `quota` checks.
+        // A buyer that holds no assets must be a member or have registered a reader key. `quota` is
+        // called only because it fails for any other account.
         if self.chain.holdings(&buyer).await?.0.is_empty() {
             self.quota(buyer).await?;
         }
@@ -496,7 +501,9 @@ impl MailService {
             .spend_quota(format!("{buyer}-addresses"), ACCOUNT_QUOTA)
             .await
         {
-            // A full mailbox must not stop orders.
+            // Ignore `BadConfig`, which a full mail bucket causes when the quota counter is
+            // written. The address goes to another bucket, and customers must still be able to
+            // order.
             Err(failed) if failed.kind() != Some(MailCode::BadConfig) => Err(failed),
             _ => Ok(self.boxes.store.put_address(&file).await?),
         }

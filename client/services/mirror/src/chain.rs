@@ -92,8 +92,9 @@ async fn last_complete_block(files: &[ArchiveFile<'_>]) -> Result<Option<u64>> {
     Ok(None)
 }
 
-/// Excludes superseded tails, and all files beyond the last complete block, from the mirrors of a
-/// chain's two buckets.
+/// Restricts the mirrors of a chain's two archive buckets to the files needed to restore the chain.
+/// Excludes every file beyond the last complete block, and each tail file (blocks not yet in a full
+/// segment) that ends before that block.
 ///
 /// # Errors
 ///

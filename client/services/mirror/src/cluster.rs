@@ -24,15 +24,17 @@ use crate::object::{
 use crate::plan::PassRules;
 
 const PAGE_SIZE: u32 = 1000;
-/// How long copies stay protected after a metadata restore, if the cluster's feature level is too
-/// low to record mirror passes.
+/// A metadata restore can lose objects whose copies still exist, so the mirror protects those
+/// copies. If the cluster's feature level is too low to record mirror passes, the protection ends
+/// this long after the restore.
 const UNRECORDED_GUARD_MS: u64 = 7 * 86_400_000;
 
 pub(crate) struct ClusterBucket {
     pub(crate) client: Client,
     pub(crate) bucket: BucketName,
     prefix: String,
-    /// Whether the cluster had reached [`WHOLE_COPIES`] when it was last asked.
+    /// Whether the cluster can store the original's write time with a copy. This needs the feature
+    /// level [`WHOLE_COPIES`], and is updated whenever the cluster's status is read.
     keeps_origins: AtomicBool,
 }
 
@@ -241,7 +243,8 @@ impl ClusterBucket {
         self.settings().await
     }
 
-    /// Lists versions, in pages that grow from `limit`. A bucket that does not exist yet is empty.
+    /// Lists the versions under `prefix`. The first page has up to `limit` entries, and later pages
+    /// grow up to `PAGE_SIZE`. A bucket that does not exist yet is listed as empty.
     fn records(&self, prefix: String, limit: u32) -> BoxStream<'_, Result<VersionRecord>> {
         let first = VersionListing {
             bucket: self.bucket.clone(),
@@ -353,7 +356,9 @@ impl ClusterBucket {
         let damage = self.client.damage(file).await?;
         let seems_intact = damage.damaged_pools.is_empty();
 
-        // Without a CID, the original may have other content than its copy.
+        // Replace the copy with a new write if it cannot be repaired in place. Either the cluster's
+        // feature level is too low, or the copy seems intact and the original has no CID, so their
+        // contents may really differ.
         if !self.keeps_origins.load(Relaxed) || seems_intact && original.cid.is_none() {
             let writer = self
                 .upload(&name, original, Condition::Match(file), source)
@@ -361,7 +366,8 @@ impl ClusterBucket {
             return finish_as_new(writer, original, Properties::default()).await;
         }
 
-        // A read may find damage that the metadata nodes do not know yet.
+        // The mirror's own read may have found damage that the metadata nodes do not know of yet.
+        // If they report none, repair the file in every pool that stores it.
         let pools = if seems_intact {
             damage.intact_pools
         } else {
@@ -509,7 +515,8 @@ impl ClusterBucket {
     }
 }
 
-/// Commits a copy as an ordinary write, without its origin.
+/// Commits a copy as an ordinary write, so it does not keep the time at which the original was
+/// written.
 async fn finish_as_new(
     writer: ObjectWriter,
     object: &Object,

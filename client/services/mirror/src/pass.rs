@@ -31,7 +31,8 @@ const FAILURES_PER_CHECK: u64 = 32;
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct MirrorOptions {
-    /// Removes the objects that the source lacks, unless there are more than this many.
+    /// If set, the mirror removes the destination's objects that the source lacks. If there are
+    /// more than this many, it removes none and fails.
     pub max_delete: Option<usize>,
     /// Reads the existing copies, and replaces those whose content has another CID.
     pub verify: bool,
@@ -45,7 +46,8 @@ pub struct MirrorOptions {
     pub cache: Option<PathBuf>,
     /// What to do where the destination has newer data than the source.
     pub if_newer: IfNewer,
-    /// Only rewrites the content that the destination lists, but has lost.
+    /// Copies no new objects. Only rewrites the objects that the destination still lists, but whose
+    /// chunks it has lost.
     pub repair: bool,
     /// With `max_delete`, also deletes the versions that the source lacks from a cluster's bucket.
     /// Otherwise they stay as noncurrent versions.
@@ -154,8 +156,8 @@ impl Mirror {
         summary.is_unprotected = settings.versioning.protects(&settings.rules)
             && !self.destination.is_protected(&rules.destination).await;
 
-        // Remove nothing if an object failed or vanished, because that object may be the
-        // replacement of a surplus object.
+        // Remove nothing if an object failed to copy, or vanished from the source during the pass.
+        // It may have been renamed, so an object due for removal could be its only copy.
         if summary.failed == 0 && !outcome.has_vanished {
             self.check_removals(outcome.removals, &summary)?;
             for name in surplus {
@@ -211,17 +213,19 @@ impl Mirror {
         Ok((all, surplus))
     }
 
-    /// Returns whether the pass deletes surplus versions. The history on an S3 service belongs to
-    /// the mirror. The history in a cluster belongs to the bucket, so deleting from it also needs
-    /// `delete_versions`.
+    /// Returns whether the pass deletes the versions that only the destination has. On an S3
+    /// service the mirror manages the old versions itself, so `max_delete` is enough. In a cluster
+    /// they are the bucket's own history, so `delete_versions` is needed too.
     fn deletes_versions(&self) -> bool {
         self.options.max_delete.is_some()
             && (self.options.delete_versions || self.destination.is_s3())
     }
 
-    /// Returns the name under which the source records a complete pass after a restore. The name
-    /// includes the deletion mode: a pass ignores data that it would not delete, so its record must
-    /// not count for a pass that deletes more.
+    /// Returns the name under which the source records that this mirror has completed a pass since
+    /// the source's metadata was restored.
+    ///
+    /// The name includes the deletion mode. A pass checks only the copies that it might delete, so
+    /// a run that deletes more must not rely on that record.
     fn pass_name(&self) -> String {
         let mode = match self.options.max_delete {
             None => "+",
@@ -242,7 +246,9 @@ impl Mirror {
             ..
         } = self.options;
 
-        // An operator who recovers two clusters must be able to copy from one to the other.
+        // Normally a restored source must be reviewed before it is mirrored. A recovery run, which
+        // is unmonitored and deletes nothing, is exempt, so that an operator can copy between two
+        // clusters while recovering both.
         let is_recovery =
             (repair || if_newer != IfNewer::Fail) && max_lag.is_none() && max_delete.is_none();
         if !is_recovery && !dry_run {

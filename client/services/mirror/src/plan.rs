@@ -75,7 +75,8 @@ fn current(history: &[Version]) -> Option<&Version> {
 fn extend_lock(held: ObjectLock, other: ObjectLock, now_ms: u64) -> ObjectLock {
     let retention = match (held.retention, other.retention) {
         (Some(mut held), Some(other)) if held.binds(now_ms, false) => {
-            // A longer retention in governance mode must not become irrevocable.
+            // Do not extend a compliance retention to the end of a governance retention. That would
+            // make the extra time irrevocable.
             if held.mode == other.mode || held.mode == LockMode::Governance {
                 held.until_ms = held.until_ms.max(other.until_ms);
             }
@@ -132,7 +133,8 @@ impl Planner<'_> {
         self.plan.conflict = self.plan.conflict.max(Some(conflict));
     }
 
-    /// Returns whether the source's current object replaces a copy that has a later origin.
+    /// Returns whether the source's current object should replace `copy`, although `copy` has the
+    /// later write time.
     fn overrides(&self, copy: &Version) -> bool {
         let rules = self.rules;
         let was_deleted = rules.deletes && rules.source.has_history;
@@ -175,8 +177,9 @@ impl Planner<'_> {
         let (originals, beyond_limit) = originals.split_at(originals.len().min(MAX_VERSIONS));
         self.plan.omitted.versions += beyond_limit.len() as u64;
 
-        // A copy made before versioning was enabled, or by an earlier release, has a different
-        // origin than its original. It can still match the latest original by content.
+        // Versions are normally matched by their write time, `origin`. A copy made before
+        // versioning was enabled, or by an earlier release, has a different time than its original.
+        // It may still match the latest original by content.
         let stand_in = current(copies).filter(|copy| {
             originals
                 .iter()
@@ -198,7 +201,9 @@ impl Planner<'_> {
                     surplus.remove(&copy.origin);
                     self.keep_and_relabel(original, copy);
                 }
-                // An undelete may have removed this marker after the source's backup.
+                // This delete marker would hide the destination's current object, but the source
+                // was restored from a backup. A user may have undeleted the object after that
+                // backup, so report a conflict.
                 None if hides && self.rules.deletes && self.may_be_forgotten(original) => {
                     self.record_conflict(original)
                 }
@@ -228,8 +233,9 @@ impl Planner<'_> {
         }
     }
 
-    /// Handles a current copy that is newer than all versions of the source, which has deleted or
-    /// forgotten it. If the rules allow, hides the copy and keeps it as a noncurrent version.
+    /// Handles a current object in the destination that is newer than every version in the source,
+    /// which has deleted it or lost it in a restore. If the rules allow, turns it into a noncurrent
+    /// version.
     fn hide_surplus(&mut self, originals: &[Version], copies: &[Version]) {
         let is_surplus = |copy: &&Version| {
             originals
@@ -287,8 +293,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Adds `original` as the latest version, raising its origin above the existing copies if
-    /// necessary.
+    /// Plans to add `original` as the destination's latest version. If an existing copy has a later
+    /// write time, the new version gets a time just after it.
     fn add_on_top(&mut self, original: &Version, copies: &[Version]) {
         let latest = copies
             .first()
@@ -352,8 +358,8 @@ impl Planner<'_> {
             wanted.lock = lock;
         }
 
-        // Tags have no timestamp, so any difference after a restore may be a change that the source
-        // has forgotten.
+        // Tags have no timestamp. If they differ after the source's metadata was restored, the
+        // copy's tags may be the newer ones, so keep them.
         if wanted.tags != held.tags && !held.tags.is_empty() {
             let may_be_forgotten = self.may_be_forgotten(copy);
             if may_be_forgotten {

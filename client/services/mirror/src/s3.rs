@@ -108,7 +108,8 @@ impl S3Bucket {
         use AmazonS3ConfigKey as Key;
         let builder = AmazonS3Builder::from_env();
 
-        // The library would otherwise ask the cloud's metadata service, which takes minutes to fail elsewhere.
+        // Fail early if no source of credentials is configured. `object_store` would fall back to
+        // the cloud's instance metadata service, which takes minutes to fail outside the cloud.
         let sources = [
             Key::AccessKeyId,
             Key::WebIdentityTokenFile,

@@ -14,7 +14,8 @@ use crate::object::{Object, Settings, Version};
 pub(crate) const INTERNAL_DIRECTORY: &str = ".wmall";
 const ESCAPE: &str = ".wmall-";
 const USER_METADATA: &str = "x-amz-meta-";
-/// Bytes of headers that are also stored in S3's own form. S3 allows 2 KiB of user metadata in all.
+/// Maximum total size of an object's headers that are also stored as ordinary S3 headers, for other
+/// S3 clients to read. S3 allows only 2 KiB of user metadata, and the mirror needs part of that.
 const MAX_NATIVE_BYTES: usize = 900;
 const CONTENT_HEADERS: [(&str, Attribute); 5] = [
     ("cache-control", Attribute::CacheControl),
@@ -164,14 +165,15 @@ fn from_base64(text: &str) -> Option<Vec<u8>> {
     BASE64.decode(text.as_bytes()).ok()
 }
 
-/// An entry of a name's record.
+/// One version of an object, as stored in the JSON record that lists the object's versions.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StoredVersion {
     origin: u64,
     /// `None` for a delete marker.
     content: Option<StoredContent>,
     properties: String,
-    /// Whether the content is among the mirror's own objects. Otherwise it is under the name itself.
+    /// Whether the content is stored in the mirror's internal directory. If false, it is stored
+    /// under the object's own name.
     pub(crate) archived: bool,
 }
 

@@ -17,7 +17,7 @@ pub(crate) struct History<'a> {
     bucket: &'a S3Bucket,
     name: &'a str,
     object_path: Path,
-    /// The origin of the object that is stored under the name itself.
+    /// The original write time of the version that is stored under the object's own name, if any.
     current_origin: Option<u64>,
     /// The record as last read from or written to the service.
     saved_record: Option<Vec<u8>>,

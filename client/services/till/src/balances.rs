@@ -21,7 +21,8 @@ use crate::text::FileOptions;
 use crate::till::{self, CONCURRENT_READS, Till, with_retries};
 
 const MAX_MEMBERS: usize = 1_000_000;
-/// A billion points, with nine decimals.
+/// The largest balance that can be imported: a billion points, as a fixed-point number with nine
+/// decimals.
 const MAX_BALANCE: i128 = 10i128.pow(18);
 const ROW_HINT: &str = "give each member one row with its points";
 
@@ -74,16 +75,18 @@ pub struct Balances {
     pub findings: Findings,
 }
 
-/// Returns the value of one unit of the merchant's points, with nine decimals.
+/// Returns the smallest unit of the merchant's points, as a fixed-point number with nine decimals.
+/// Dividing a parsed balance by this gives the ledger's base units.
 fn scale(till: &Till) -> i128 {
     10i128.pow(9u32.saturating_sub(till.program.decimals.into()))
 }
 
-/// Fails if opening balances were imported under another member secret. Their references depend on
-/// the secret, so they would count twice.
+/// Fails if opening balances were already imported under another member secret, the key that hashes
+/// member numbers. Their references depend on that secret, so the ledger would count them twice.
 ///
-/// The check awards one unit to the secret's fingerprint and reverses it at once. The award has a
-/// fixed reference, so it conflicts with the award made under any other secret.
+/// To detect this, the function awards one unit to a dummy member derived from the secret, and
+/// reverses it at once. The award's reference is fixed, so the ledger reports a conflict if an
+/// earlier import used another secret.
 async fn bind_secret(till: &Till) -> Result<(), TillError> {
     let marker = MemberId(
         till.secret

@@ -136,7 +136,8 @@ impl ConnectorState {
 
             match kept {
                 0 => break,
-                // If a whole batch exceeds the limit, the limit is used up.
+                // Fail, so that the task backs off, if only postponed sales remain or the daily
+                // limit has rejected every sale of a full batch.
                 _ if count == 0 || kept - kept_before == MAX_ENTRIES => {
                     return Err(wmall_chain_runtime::explain(DAILY_LIMIT).into());
                 }
@@ -228,7 +229,8 @@ async fn receive(
     };
     let points = sale.points.to_string();
 
-    // The notification is sent from the blocking thread, because a closed connection cancels this handler.
+    // Wake the sending task from inside the blocking closure. If the client disconnects, this
+    // handler is cancelled but the sale is still queued, so a later wake-up would be lost.
     let sender = shared.clone();
     let pushed = queue::with_lock(&shared.queue, move |queue| {
         queue.push(&sale).inspect(|_| sender.has_sales.notify_one())

@@ -33,7 +33,8 @@ pub struct ExportOptions {
     pub profile: Profile,
     /// The columns that differ from the profile's.
     pub columns: Columns,
-    /// Replaces the profile's `lines`.
+    /// How to treat several rows with the same reference. If set, it overrides `lines` in the
+    /// profile.
     pub lines: Option<Lines>,
     /// The format of the file.
     pub file: FileOptions,
@@ -111,7 +112,8 @@ type UnresolvedRow = (SaleRow, [[i128; 2]; 2]);
 
 /// A till export that has been read. Its sales are in a temporary file.
 pub struct Export {
-    /// In file order, except that refunds of named sales come last, because an export may start with its newest row.
+    /// The sales in file order, except that refunds of a specific sale come last. An export may
+    /// list its newest row first, and a sale must be recorded before its refund.
     sales: Spool<SaleAtLine>,
     /// What the export contains.
     pub totals: Totals,
@@ -230,7 +232,8 @@ impl Export {
         if options.lines() == Some(Lines::Once) && amount.is_empty() {
             return Ok(None);
         }
-        // The row of totals below a spreadsheet may also sum the member column.
+        // Skip a spreadsheet's row of totals. It can look like a sale, because the spreadsheet may
+        // have summed the member numbers too.
         if is_total(receipt) || is_total(member) || has_total_label && receipt.is_empty() {
             self.totals.without_member += 1;
             return Ok(None);
@@ -279,7 +282,8 @@ impl Export {
         }
 
         self.not_paid += u64::from(status >= Status::Unpaid);
-        // A voided refund leaves its sale as it is.
+        // Skip an unpaid row. Also skip a refund that was itself voided, since it does not change
+        // the sale.
         if status == Status::Unpaid || status == Status::Void && statuses.contains(&Status::Refund)
         {
             return Ok(None);

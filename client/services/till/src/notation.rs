@@ -29,7 +29,8 @@ impl AmountNotation {
         }
     }
 
-    /// Returns an amount's value under each of [`MARKS`].
+    /// Parses an amount with each decimal mark in [`MARKS`], point and comma, and returns both
+    /// values. The caller picks one once the whole file has been read.
     pub(crate) fn read(&mut self, line: u64, text: &str) -> Result<[i128; 2], TillError> {
         let to_half_width = |c| {
             if ('！'..='９').contains(&c) {

@@ -63,8 +63,9 @@ impl QueueItem for Notice {
     }
 }
 
-/// Returns the notices of a receipt. `unsigned` is `None` for a payment elsewhere, of which the
-/// merchant sees only its own part.
+/// Returns a notice for each redemption, sale, purchase or burn of the merchant's points in a
+/// transaction receipt. `unsigned` is `None` if the merchant may not see the whole transaction, as
+/// when its points were spent at another merchant.
 fn receipt_notices(
     program: &Program,
     unsigned: Option<&Unsigned>,
@@ -143,7 +144,8 @@ fn receipt_notices(
             to,
             units,
         } if asset == program.asset && from == basket => Some((NoticeKind::Bought, units, to)),
-        // These points were reported when they entered the basket.
+        // These points were already reported as sold when they were transferred to the reserve's
+        // basket account.
         LedgerEvent::Burn { from, .. } if from == basket => None,
         LedgerEvent::Burn { asset, from, units } if asset == program.asset => {
             Some((kind, units, from))
@@ -298,8 +300,8 @@ impl Notifier {
             return Err(format!("no validator indexes block {from_height}; raise `rpc.index_blocks`, or write {first} into {} to skip the gap", cursor.display()).into());
         }
 
-        // Check that the index covers `last`. Only `history` reports the progress of the index; a
-        // feed does not.
+        // Check that the validator has indexed all blocks up to `last`, or notices could be missed.
+        // This needs a `history` call, because `activity` does not report the index's progress.
         let end = PlaceView {
             height: last,
             index: u32::MAX,

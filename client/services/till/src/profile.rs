@@ -58,7 +58,7 @@ pub(crate) struct Statuses {
     pub(crate) others_are_paid: bool,
 }
 
-/// Header names. `|` separates alternatives.
+/// The header name of each column in a till's export file. `|` separates alternative names.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct FileFields {

@@ -189,7 +189,8 @@ impl<I: QueueItem> Queue<I> {
     /// Moves the item at this index out of the queue, for the operator to inspect.
     pub(crate) fn reject(&mut self, index: usize, reason: &str) -> io::Result<()> {
         let name = &self.names[index];
-        // Several rejected items can have one reference.
+        // Put a hash of the content into the file name, so that rejected items with the same
+        // reference do not overwrite each other.
         let content = blake3::hash(&fs::read(self.path(name)).unwrap_or_default()).to_hex();
         let rejected_path = self
             .directory

@@ -148,7 +148,8 @@ pub(crate) fn sales(
         joined.extend(refunds.into_iter().cloned());
     }
 
-    // Number the refunds of equal points, so that they can be told apart.
+    // Give refunds of the same number of points the ordinals 1, 2 and so on, so that they are not
+    // mistaken for repeats of one refund.
     let mut counts = BTreeMap::<i64, u32>::new();
     let place = |SaleRow {
                      line,
@@ -170,8 +171,8 @@ pub(crate) fn sales(
     joined.into_iter().map(place).collect()
 }
 
-/// Finds the refunds that a file may state twice: by a sale's status, and in a row that names no
-/// sale. Each value is `(is_refund, line)`.
+/// Finds refunds that a file may report twice: once through the status of the sale's row, and again
+/// as a negative row that does not name the sale. Each value is `(is_refund, line)`.
 pub(crate) struct RefundOverlaps(SpooledGroups<(bool, u64)>);
 
 impl RefundOverlaps {
@@ -187,7 +188,8 @@ impl RefundOverlaps {
 
         let member_and_amount = || format!("{member}\n{}", amount.abs());
         match sale.refund {
-            // A sale is voided as a whole, but can be refunded in parts.
+            // A void cancels a whole sale, so match it by member and amount. A refund may be
+            // partial, so the next arm matches by member alone.
             Some(Refund::Leaves(_)) if sale.points == 0 => {
                 self.0.push(&member_and_amount(), (false, *line))
             }

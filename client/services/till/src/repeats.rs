@@ -61,7 +61,8 @@ impl<V: Encode + Decode<()> + Ord> SpooledGroups<V> {
         self.0[hash as usize % PARTITIONS].push(&(hash, value))
     }
 
-    /// Adds a value under a number up to `last`. [`Self::for_each`] visits such numbers in ascending order.
+    /// Adds a value under the key `number`, which must not exceed `last`. Unlike hashed keys, these
+    /// keys are visited in ascending order by [`Self::for_each`].
     pub(crate) fn push_numbered(&mut self, number: u64, last: u64, value: V) -> io::Result<()> {
         self.0[(number * PARTITIONS as u64 / (last + 1)) as usize].push(&(number.into(), value))
     }

@@ -161,7 +161,8 @@ fn split_order<'a>(
     let charges = sale.charges();
     let paid = charges.shares(&sale.lines, |line| line.quantity);
 
-    // A refund can be lower than the price of its goods, so the rows share what was really refunded.
+    // The amount refunded can be lower than the price of the returned goods. Allocate it to the
+    // order's lines in turn, until it runs out.
     let mut rest = sale.order.refunded;
     let mut take = |price: u64| {
         let share = price.min(rest);

@@ -41,7 +41,8 @@ pub(crate) struct ColumnLayout<const N: usize> {
     pub(crate) required: usize,
     /// The columns that every row must be long enough to include.
     pub(crate) essential: &'static [usize],
-    /// A column of free text, whose lines may look like rows.
+    /// The index in `names` of a column that may hold multi-line text. It is exempt from the check
+    /// for an unclosed quote that has swallowed the following rows.
     pub(crate) free_text: Option<usize>,
     /// What to try if the header is not found.
     pub(crate) hint: &'static str,

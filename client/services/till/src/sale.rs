@@ -79,7 +79,9 @@ pub(crate) enum Status {
 pub(crate) enum Refund {
     /// The points that the sale keeps after all its refunds so far.
     Leaves(u64),
-    /// One refund of `sale`, or else of the sale with the same reference. `ordinal` tells equal refunds apart.
+    /// A single refund of the sale whose reference is `sale`. If `sale` is `None`, the refund has
+    /// the same reference as its sale. `ordinal` numbers refunds of the same size, so that they are
+    /// not taken for duplicates.
     Of { sale: Option<String>, ordinal: u32 },
 }
 
@@ -156,7 +158,9 @@ impl ParsedSale {
             ),
             Status::Unpaid => (0, None),
             Status::Void => (0, Some(Refund::Leaves(0))),
-            // The award is recorded too, so that a delayed webhook about the payment finds its reference used.
+            // Record the award and reverse it, instead of recording nothing. If the webhook for the
+            // original payment arrives late, its reference is then already used, and it awards no
+            // points.
             Status::Refunded => (points, Some(Refund::Leaves(0))),
             _ if self.refunded != 0 && self.amount > 0 => {
                 let kept = per.points((self.amount - self.refunded.abs()).max(0))?;

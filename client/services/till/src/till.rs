@@ -39,7 +39,8 @@ pub struct Till {
     pub key: KeyFile,
     /// The merchant's points.
     pub program: Program,
-    /// The secret whose fingerprint is in `program`.
+    /// The secret that hashes member numbers into the ids on the ledger. `program` holds its
+    /// fingerprint.
     pub secret: MemberSecret,
 }
 
@@ -49,7 +50,8 @@ pub(crate) struct BatchOutcome {
     pub(crate) entries: Recording,
     /// The index of each rejected sale, with its result code.
     pub(crate) rejected: Vec<(usize, u16)>,
-    /// The indexes of the refunds to which [`REFUND_SKIPPED`] applies.
+    /// The indexes of the refunds that were skipped because their sale is already recorded with a
+    /// refunded total, which may include them. See [`REFUND_SKIPPED`].
     pub(crate) skipped: Vec<usize>,
     /// The indexes of the refunds that name no member, and whose sale has no points.
     pub(crate) unmatched: Vec<usize>,
@@ -66,8 +68,9 @@ fn derived_reference(reference: &str, suffix: &str) -> String {
     }
 }
 
-/// Whether `next` can join a batch. A refund is planned from the ledger's state, so it cannot join
-/// a batch that already affects its sale.
+/// Whether the sale `next` can be added to `batch`. The batch must have room. A refund must also
+/// not share a batch with another entry for the same sale, because it is computed from the ledger's
+/// state before the batch.
 pub(crate) fn fits_in_batch<M>(batch: &[Sale<M>], next: &Sale<M>) -> bool {
     // A sale with a refund can take two entries.
     let entries = batch.len()
@@ -172,7 +175,9 @@ impl Till {
         }
     }
 
-    /// Returns the entries that bring the ledger up to date with a sale, or `None` if it is [`REFUND_SKIPPED`].
+    /// Returns the ledger entries that record a sale or a refund. Returns `None` to skip a refund
+    /// whose sale is already recorded with a refunded total, which may include it; see
+    /// [`REFUND_SKIPPED`].
     async fn plan_entries(&self, sale: &Sale<MemberId>) -> Result<Option<Vec<Entry>>, ChainError> {
         let units = self.units(sale.points.unsigned_abs());
         let plain_entries = |reference: &str| {
@@ -205,7 +210,8 @@ impl Till {
                     Vec::new()
                 };
                 let left = left.unwrap_or(units);
-                // Two writers that have read the same state choose the same reference, so only one of them reverses.
+                // Derive the reversal's reference from the state that was just read. Two concurrent
+                // writers then choose the same reference, and the ledger applies only one reversal.
                 let reference = if has_totals {
                     derived_reference(&sale.reference, &format!("refunded-from-{left}"))
                 } else {
@@ -217,13 +223,15 @@ impl Till {
                 entries
             }
             Refund::Of { .. } if has_totals && left > Some(0) => return Ok(None),
-            // A guest's sale has earned nothing.
+            // There is nothing to reverse. Either a refunded total has already taken back all the
+            // points, or the buyer was not a member and earned none.
             Refund::Of { .. } if has_totals || left.is_none() && sale.member.is_none() => {
                 Vec::new()
             }
             Refund::Of { sale: None, .. } if left.is_none() => plain_entries(&sale.reference),
             Refund::Of { ordinal, .. } => match self.recorded_entry(&sale.reference).await? {
-                // The refund was imported before without its sale.
+                // An earlier import, which did not know the sale, has already recorded this refund
+                // as a plain deduction.
                 Some(first)
                     if plain_entries("")
                         .iter()

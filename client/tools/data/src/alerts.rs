@@ -71,7 +71,7 @@ pub struct Alert {
 /// The daily sums and order statistics from which alerts are computed.
 #[derive(Default)]
 pub(crate) struct ShopActivity {
-    /// By kind, day and account.
+    /// The total of each kind of activity, keyed by that kind, the UTC day and the account.
     sums: BTreeMap<(AlertKind, u64, AccountId), u64>,
     /// For each buyer: the number of shipped orders, the number of these with a refund, and the day
     /// of the last refund.
@@ -139,7 +139,9 @@ impl ShopActivity {
         }
     }
 
-    /// Returns the account's earlier sums, or if those are too few, the earlier sums of all accounts.
+    /// Returns the account's daily totals of `kind` in the `BASELINE_DAYS` before `day`. If there
+    /// are fewer than `MIN_SAMPLES`, returns those of all accounts, or `None` if these are too few
+    /// as well.
     fn samples(&self, kind: AlertKind, day: u64, account: AccountId) -> Option<Vec<u64>> {
         let start = |day| (kind, day, AccountId([0; 32]));
         let earlier = self
@@ -169,7 +171,8 @@ impl ShopActivity {
             .samples(kind, day, account)
             .filter(|_| kind != AlertKind::AwardToSelf)
         else {
-            // Rare activity has no usual level of its own.
+            // Without a baseline, use a fixed rule. Any award to oneself is an alert. Refunds are
+            // compared with three times the median order, and reversals with a usual day's awards.
             let limit = match kind {
                 AlertKind::AwardToSelf => 0,
                 AlertKind::HighRefunds => median(self.order_totals.clone()).saturating_mul(3),

@@ -69,8 +69,8 @@ fn recorded_entries(
     })
 }
 
-/// Whether a transaction's burns are not redemptions: claiming a voucher burns a debt, and the
-/// council burns the points of a retired listing.
+/// Whether a transaction burns points for a reason other than a customer's redemption. Claiming a
+/// voucher burns points to settle a debt, and the council burns the points of a retired listing.
 fn burns_without_redeeming(unsigned: &Unsigned) -> bool {
     unsigned.sender == wmall_ledger::council()
         || matches!(Act::of(&unsigned.body), Some(Act::Claim { .. }))
@@ -84,7 +84,8 @@ impl Insights<'_> {
         let mut line_count = 0;
         let mut until_ms = u64::MAX;
 
-        // The list is oldest first, so it is read in windows from the present backwards.
+        // The chain lists orders oldest first, but the newest must be kept if there are too many.
+        // So read one time window after another, going back from the present.
         for from_ms in [1, 7]
             .into_iter()
             .chain((30..400).step_by(30))

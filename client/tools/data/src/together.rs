@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use crate::customers::Purchase;
 
-/// A pair is shown only if this many different buyers have had it in one order.
+/// Two products count as often bought together only if at least this many different buyers have had
+/// both in one order.
 const MIN_BUYERS: u32 = 5;
 /// Orders with more products are ignored: they say little about any pair, and their number of pairs
 /// is quadratic.
@@ -41,7 +42,8 @@ impl BoughtTogether {
         }
     }
 
-    /// Returns the result of [`Self::by_product`] for every product, omitting empty lists.
+    /// Returns, for each product, up to `count` products that are often bought with it, as
+    /// [`Self::with`] does. Products without any are omitted.
     pub fn lists(&self, count: usize) -> HashMap<u32, Vec<u32>> {
         self.by_product
             .keys()

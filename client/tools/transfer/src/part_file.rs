@@ -76,7 +76,8 @@ impl PartFile {
 
         match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Err(Errno::WOULDBLOCK) => return Ok(None),
-            // The file system has no locks, so only a file that this process created is known to be its own.
+            // The file system does not support locks. Another download may be using an existing
+            // part file, so use only one that this process has just created.
             Err(_) if !created => return Ok(None),
             _ => {}
         }
@@ -134,7 +135,8 @@ impl PartFile {
         let file = self.file.try_clone().map_err(failed)?;
         let manifest = download.manifest().clone();
         let has_content = older.is_some() || file.metadata().map_err(failed)?.len() > 0;
-        // The object may predate a rotation of the key.
+        // Local content is compared by encrypting it, which needs the key that sealed this object.
+        // After a key rotation, that may not be the bucket's newest key.
         let keys = if has_content {
             download.sealing_key().await?
         } else {

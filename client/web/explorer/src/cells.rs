@@ -42,12 +42,14 @@ pub(crate) fn order(id: u64) -> Cell {
     Cell::new(tr!("Order {}", id), id).link(format!("/orders/{id}"))
 }
 
-/// Text that users have written, which may be one long word.
+/// Returns a cell for text that users have written. The browser may break it within a word, since
+/// it can be one long word.
 pub(crate) fn words(text: impl ToString) -> Cell {
     Cell::text(text).class("words")
 }
 
-/// A state, in the colour of a redundancy grade.
+/// Returns a cell that shows `text` as a coloured badge. `grade` selects the colour: `stable`,
+/// `warning`, or any other value for danger.
 pub(crate) fn badge(text: &str, grade: &str) -> Cell {
     Cell::text(word(text)).class(match grade {
         "stable" => "badge stable",

@@ -198,7 +198,8 @@ impl Server {
             )
             .section("2. Paste the response", [Block::Form(form)]);
 
-        // A reload keeps the challenge, but does not extend its life.
+        // If the browser already has a challenge, do not set the cookie again. That would postpone
+        // the challenge's expiry.
         if existing.is_some() {
             page.into()
         } else {
@@ -261,7 +262,8 @@ impl Server {
             return self.app.respond(&self.site, request, path).await;
         }
 
-        // Payments do not need the store, so the mailbox has a probe of its own.
+        // The mailbox has its own health endpoint. It needs the store, but payments do not, so a
+        // store outage must not fail `/healthz`.
         if let Some(mail) = self
             .app
             .mail

@@ -331,7 +331,8 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
                 }),
         };
 
-        // With `no-referrer`, browsers would send `Origin: null` with a form.
+        // The referrer policy is `same-origin`, not `no-referrer`. With the latter, browsers send
+        // `Origin: null` with a form, and the check for cross-site forms would reject it.
         for (name, value) in [
             (header::CONTENT_SECURITY_POLICY, POLICY),
             (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),

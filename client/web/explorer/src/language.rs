@@ -41,7 +41,9 @@ pub(crate) fn word(english: &str) -> &str {
         .unwrap_or(english)
 }
 
-/// Keeps a user's text from being translated where it is a title, a paragraph or an option, by adding a word joiner.
+/// Protects a user's text from translation. The page template translates every title, paragraph and
+/// option that matches a known English text, so such a text gets an invisible character (U+2060)
+/// appended.
 pub(crate) fn verbatim(text: &str) -> String {
     if word(text) == text {
         text.into()

@@ -261,7 +261,8 @@ pub(super) async fn put_object_acl(
     let place = (version.bucket, version.name);
     write::admit(call, &place, None).await?;
 
-    // s3cmd copies an ACL along with its object, and tolerates only 501.
+    // s3cmd sets the ACL after copying an object, and fails on any error except 501. A denied ACL
+    // is therefore reported as `NotImplemented`.
     let checked = write::admit(call, &place, Some(acl)).await;
     checked.map_err(|error| {
         replace_code(

@@ -34,8 +34,8 @@ pub(super) async fn create_bucket(
     }
 
     let name = bucket_name(&input.bucket)?;
-    // Tools try to create their bucket before each upload, even with a key that may only write to
-    // it.
+    // Check for an existing bucket first. Some tools send `CreateBucket` before each upload, even
+    // with a key that may write to the bucket but not create it.
     let existing = call.client().is_public(name.clone()).await;
     if existing
         .as_ref()
@@ -60,7 +60,8 @@ pub(super) async fn create_bucket(
             .await
             .s3()?;
         if let Err(error) = configure_new_bucket(call, &name, is_public, is_locking).await {
-            // A retry must not find a bucket that lacks its settings.
+            // Remove the half-configured bucket. Otherwise a retry would find that it exists, and
+            // would never apply the settings.
             let _ = call.client().remove_bucket(name, false).await;
             return Err(error);
         }

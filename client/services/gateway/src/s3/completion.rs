@@ -245,7 +245,8 @@ pub(super) async fn complete_multipart_upload(
     );
 
     let (file, version, stored) = match assemble(call, &upload, &listed, &etag, &headers).await {
-        // A client that lost the response repeats the request.
+        // The upload may be gone because this is a retry of a completion that succeeded. Report
+        // success if the current object has the expected ETag.
         Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {
             let Ok((object, info)) = call
                 .version(&VersionRef::latest(&upload.to.0, &upload.to.1), false)

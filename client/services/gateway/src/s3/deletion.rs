@@ -16,7 +16,8 @@ use crate::error::IntoS3;
 use crate::properties::millis;
 
 const MAX_DELETIONS: usize = 1000;
-/// Number of deletions of one request that run concurrently, and so share a batch.
+/// Number of deletions of one `DeleteObjects` request that run concurrently. The store client
+/// combines concurrent deletions into one batch.
 const CONCURRENT_DELETIONS: usize = 128;
 
 /// Evaluates the S3 conditions of a deletion, and returns a condition that the store checks

@@ -28,7 +28,8 @@ use crate::{accepted, properties, xml};
 const MAX_FIELD_BYTES: u64 = 64 << 10;
 const MAX_FIELDS: usize = 128;
 const FIELDS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
-/// How much of the file the parser may have read with the fields.
+/// Allowance for bytes of the uploaded file that the form parser buffers while it is still reading
+/// the fields before the file.
 const READ_AHEAD_BYTES: u64 = 192 << 10;
 /// Fields that the policy need not mention.
 const POLICY_EXEMPT_FIELDS: &str =
@@ -144,7 +145,8 @@ impl FormFields {
                 PostPolicyCondition::Eq { field, value } => {
                     (field, self.get(field).unwrap_or_default() == value)
                 }
-                // A browser uses the last of several content types.
+                // Check every entry of a comma-separated content type. A browser uses the last
+                // entry, so checking only the start would let a client evade the policy.
                 PostPolicyCondition::StartsWith { field, prefix } if field == "content-type" => (
                     field,
                     self.get(field)

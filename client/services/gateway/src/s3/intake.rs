@@ -1,7 +1,8 @@
 //! Writes a request body to the store, and reserves memory as the bytes arrive.
 //!
-//! An upload's lease grows while memory is spare. When none is, the upload waits once for enough
-//! memory to finish, so that uploads with half-filled chunks cannot deadlock.
+//! An upload grows its memory lease step by step while the gateway has spare memory. When there is
+//! none, the upload waits once for all the memory that it needs to finish. If uploads kept waiting
+//! for small amounts, they could deadlock, each holding a half-filled chunk.
 
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -35,7 +36,8 @@ pub(super) struct BodyWriter<'a> {
     lease: Lease,
     /// The memory with which this upload can finish.
     assured_bytes: u64,
-    /// Whether the lease is guaranteed to hold that much memory.
+    /// Whether the upload has already waited for `assured_bytes`. From then on, its lease never
+    /// shrinks below that amount.
     is_assured: bool,
 }
 
@@ -103,7 +105,8 @@ impl<'a> BodyWriter<'a> {
     }
 }
 
-/// Writes a request body, and [verifies](Intake::verify) it.
+/// Writes a request body to the store and verifies its digests. The caller must then commit the
+/// returned writer.
 pub(super) async fn receive<'a>(
     call: &'a Call,
     options: PutOptions,

@@ -15,7 +15,8 @@ use crate::error::{IntoS3, not_configured, replace_code};
 use crate::properties::{self, DAY_MS, pool_of, storage_class};
 use crate::xml;
 
-/// The only default minimum size of transitions that a request can ask for.
+/// The only supported value of `x-amz-transition-default-minimum-object-size`. With it, a
+/// transition rule without a size filter skips objects below 128 KiB.
 const DEFAULT_MINIMUM: &str = "all_storage_classes_128K";
 /// The `larger_than` value that enforces `DEFAULT_MINIMUM`.
 const BELOW_MINIMUM: u64 = (128 << 10) - 1;
@@ -345,7 +346,8 @@ fn keep_stored_if_unchanged(
 
     match unchanged {
         [one] if one.destination().is_some() || one.objects == sent[0].objects => vec![one.clone()],
-        // The client may mean the rounded age, and an expiry must never be earlier than requested.
+        // The stored age was shown to the client rounded up to whole days. The client may really
+        // want that age, so use it: the stored age would delete objects earlier than requested.
         [one] => {
             tracing::warn!(
                 rule = one.id,
@@ -404,7 +406,8 @@ pub(super) async fn put_bucket_lifecycle_configuration(
 
     let transition_default_minimum_object_size = default_minimum(&rules);
     let stored = configure::<()>(call, &input.bucket, Setting::Lifecycle(rules)).await;
-    // Apart from the bucket, only a pool can be missing.
+    // A missing bucket has its own error code, so `NoSuchKey` here means that a rule's storage
+    // class names no pool.
     stored.map_err(|error| {
         replace_code(
             error,
@@ -413,8 +416,8 @@ pub(super) async fn put_bucket_lifecycle_configuration(
         )
     })?;
 
-    // Storing the text is optional, and fails below feature level 8. The rules are then read back
-    // in an equivalent form.
+    // Also store the client's XML, so that it can be returned as written. This fails below feature
+    // level 8, which is harmless: equivalent XML is then generated from the rules.
     let text = Setting::LifecycleText(Some(xml::write(|out| written.serialize(out))?));
     let _ = configure::<()>(call, &input.bucket, text).await;
     reply(dto::PutBucketLifecycleConfigurationOutput {

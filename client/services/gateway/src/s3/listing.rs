@@ -31,7 +31,8 @@ struct ListingParams {
 #[derive(Default)]
 struct ListingPage {
     versions: Vec<dto::ObjectVersion>,
-    /// The XML of a listing with history. Clients rely on the order of its versions and markers.
+    /// The entries of a `ListObjectVersions` response, already as XML. Clients rely on the order of
+    /// versions and delete markers, which `s3s` would group by kind.
     history: String,
     prefixes: Vec<dto::CommonPrefix>,
     /// The last name on the page, not URL-encoded, if more pages follow.

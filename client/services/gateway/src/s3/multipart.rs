@@ -76,7 +76,8 @@ impl Upload {
             .s3()
     }
 
-    /// Checks that a part may be written, and returns its purpose and the upload's checksum algorithm.
+    /// Checks that the caller may upload the part `number`. Returns the `Purpose` with which to
+    /// commit the part, and the upload's checksum algorithm.
     async fn admit_part(
         &self,
         call: &Call,

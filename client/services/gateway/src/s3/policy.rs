@@ -47,7 +47,8 @@ fn actions(permission: Permission) -> &'static [&'static str] {
     }
 }
 
-/// Actions that every right includes.
+/// S3 actions that anyone with any right on the bucket may perform, so a policy need not grant
+/// them.
 const BASIC_ACTIONS: [&str; 3] = [
     "GetBucketLocation",
     "GetBucketObjectLockConfiguration",
@@ -144,7 +145,8 @@ impl Statement {
                 continue;
             };
 
-            // The only supported condition never holds for an action on an object.
+            // The only supported condition, on `s3:prefix`, applies only to listings. In a
+            // statement with a condition, a wildcard therefore expands to no action on an object.
             let possible = Permission::EVERY
                 .iter()
                 .filter(|permission| self.condition.is_empty() || is_listing(**permission));
@@ -221,8 +223,8 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
         .map_err(|error| error.to_string())?;
 
     let mut granted = BTreeMap::<(Option<NodeName>, NamePattern), BTreeSet<Permission>>::new();
-    // Secondary actions are collected apart, because each is valid only together with its
-    // permission's main action.
+    // A secondary action, such as `GetObjectAcl`, can be allowed only together with its main
+    // action, here `GetObject`. Collect the secondary actions separately, to check this at the end.
     let mut included = BTreeMap::new();
     for statement in one_or_many(&policy.statement) {
         let statement = Statement::deserialize(statement).map_err(|error| error.to_string())?;

@@ -27,7 +27,8 @@ pub(super) async fn check_bucket(call: &Call, bucket: &str) -> S3Result<bool> {
     call.client().is_public(bucket_name(bucket)?).await.s3()
 }
 
-/// Reads a document, or fails with the code `missing`.
+/// Reads the stored text of a bucket setting, such as its CORS rules. Fails with the S3 error code
+/// `missing` if the bucket has none.
 pub(super) async fn document(
     call: &Call,
     bucket: &str,

@@ -68,7 +68,8 @@ pub(super) async fn admit(
     let Some(acl) = acl.filter(|acl| *acl != "bucket-owner-full-control") else {
         return Ok(());
     };
-    // As on Amazon S3, a private ACL does not override a policy. rclone sends one by default.
+    // A private ACL is accepted even if the bucket policy makes the object public, and the policy
+    // wins, as on Amazon S3. rclone sends a private ACL by default.
     match is_public_acl(acl)? {
         false if call.client().is_public(bucket.clone()).await.s3()? => Err(s3_error!(
             AccessDenied,
@@ -277,8 +278,8 @@ pub(super) async fn concatenate(
             .finish_version(purpose, stored.clone(), properties.clone())
             .await
         {
-            // A shared chunk has too few pieces left for a commit, but may still be readable. Retry
-            // by copying all bytes.
+            // A chunk reused from a source file has too few replicas or shards left for a commit,
+            // but may still be readable. Retry without reusing chunks, by copying all bytes.
             Err(error) if may_share && error.code() == ErrorCode::UploadFenced => may_share = false,
             result => return result.map(|(summary, version)| (summary.id, version)).s3(),
         }

@@ -98,8 +98,9 @@ impl S3Bucket {
             return Err(self.prefix_taken_error(root, &other.name));
         }
 
-        // Join an enclosing mirror only if the prefix is its root or matches the source's
-        // directory. Otherwise start a separate mirror.
+        // A mirror of the same bucket may exist at or above this prefix. Write into it only if the
+        // prefix is that mirror's root, or is the same subdirectory as in the source. Otherwise
+        // start a separate mirror.
         found.take_if(|(root, _)| {
             !["", &wanted.source.directory].contains(&&self.prefix[root.len()..])
         });

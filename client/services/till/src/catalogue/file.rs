@@ -35,7 +35,8 @@ const MAX_ROWS: usize = 200_000;
 const MAX_BYTES: u64 = 256 << 20;
 /// Numbers are parsed with nine decimals. Dividing by this leaves the four decimals of a price.
 const PRICE_SCALE: i128 = 100_000;
-/// Dividing a parsed number by this leaves a whole count.
+/// Numbers are parsed as fixed-point values with nine decimals. Dividing by this gives a plain
+/// integer, such as a stock count.
 const COUNT_SCALE: i128 = 1_000_000_000;
 pub(super) const ROW_HINT: &str = "correct the row; docs/guides/shop.md lists the columns";
 
@@ -145,7 +146,9 @@ fn attributes(text: &str) -> Result<Vec<Attribute>, String> {
         .collect()
 }
 
-/// Divides a number by `scale`. Spreadsheets write 2.55 as 2.5499999999999998, so the last decimal may be off by one.
+/// Divides a fixed-point number by `scale`. Fails with the message `rule` if the number is
+/// negative, too large or not a multiple of `scale`. An error of one in the last decimal is
+/// tolerated, because spreadsheets write 2.55 as 2.5499999999999998.
 fn divide_exactly<T: TryFrom<i128>>(
     value: Option<i128>,
     scale: i128,

@@ -104,7 +104,8 @@ fn merge_variant(
             .clone()
             .or(known.map(|known| known.name.clone()))
             .unwrap_or_default(),
-        // `known` is unproven, so its price must never be signed.
+        // Do not fall back to the price in `known`. It was read without a proof, so a lying
+        // validator could get the merchant to sign a wrong price.
         price: row.price,
         limit: row.limit.unwrap_or(known.and_then(|known| known.limit)),
         stock: row.stock,

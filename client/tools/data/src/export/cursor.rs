@@ -28,7 +28,7 @@ pub enum Scope {
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct SourceProgress {
-    /// All rows before this mark are written.
+    /// The position in the source before which all rows have been exported.
     pub(super) done: SourceMark,
     /// The end of the part that is being written, and its number of rows.
     pub(super) writing: Option<(SourceMark, u64)>,
@@ -43,7 +43,8 @@ pub(super) struct ExportCursor {
     /// Number of successor chains onto which the export has continued. Each restarts the block height.
     #[serde(default)]
     pub(super) successions: u32,
-    /// Whether the balances that the chain has inherited are written.
+    /// Whether the opening balances, which a successor chain inherits from its predecessor, have
+    /// been exported.
     #[serde(default)]
     pub(super) has_opening: bool,
     /// The gaps that no complete run has reported yet.

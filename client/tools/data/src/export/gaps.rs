@@ -30,7 +30,9 @@ pub struct ExportGap {
     pub last_height: Option<u64>,
 }
 
-/// Compares an export's last complete and last begun block with the last block that was inherited from the chain.
+/// Returns the blocks of an earlier chain that the export lacks, or that the successor chain has
+/// discarded. `complete` is the last fully exported height, and `begun` the last partly exported
+/// one. `inherited` is the height from which the successor starts, if known.
 pub(super) fn gaps_of(
     chain: Hex,
     (complete, begun): (u64, u64),

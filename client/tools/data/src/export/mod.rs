@@ -87,7 +87,8 @@ pub async fn export(
     let sources = list_sources(chain, scope).await?;
     succession::advance_to_current_chain(chain, &lineage, &mut cursor, &sources).await?;
 
-    // The height refers to the chain on which the export began.
+    // `from_height` applies only to the chain on which the export began. A successor chain restarts
+    // its heights, and is exported from its start.
     let from_height = if cursor.successions > 0 {
         0
     } else {

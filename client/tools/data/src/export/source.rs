@@ -8,7 +8,7 @@ use wmall_ledger::{AccountId, Transaction, decode, read_batch};
 
 use super::tables::Tables;
 
-/// A part ends once it has this size.
+/// The export writes its rows in parts, and starts a new part once the rows reach this many bytes.
 const PART_BYTES: usize = 8 << 20;
 
 /// A position in a source: `[block height, index in the block]`, or `[closing time, order id]` for
@@ -21,7 +21,8 @@ pub(super) enum ExportSource {
     Sales(AccountId),
 }
 
-/// The rows from one mark up to another.
+/// A run of consecutive rows from one source, which are written together. `end` is the position at
+/// which the next part starts.
 pub(super) struct ExportPart {
     pub(super) tables: Tables,
     pub(super) end: SourceMark,

@@ -376,8 +376,8 @@ impl Migration {
             for outcome in outcomes {
                 match outcome {
                     CopyOutcome::New(bytes) => report.summary.copied_bytes += bytes,
-                    // A file that a user removed, rather than one that expired, is detected by the second
-                    // snapshot.
+                    // A file that is gone is assumed to have expired. If a user removed it instead,
+                    // the comparison of snapshots after the copy detects that.
                     CopyOutcome::Present | CopyOutcome::Expired => {}
                     CopyOutcome::Unreadable(why) => return report.unreadable_file(file.id, &why),
                 }
@@ -440,7 +440,8 @@ impl Migration {
                     .list(bucket.clone(), String::new(), None, 1000)
                     .await?;
 
-                // Purging each name instead would add a line per file to the audit log.
+                // Remove the objects without purging them, because each purge would add a line to
+                // the audit log.
                 let remove = |name| {
                     let new = self.new.clone();
                     let bucket = bucket.clone();

@@ -159,7 +159,8 @@ async fn removed_versions(
     let mut found = Vec::new();
     let mut after = None;
     loop {
-        // A name sorts before all longer names that start with it.
+        // This lists by prefix. The versions of `name` sort before those of longer names, so stop
+        // at the first other name.
         let (page, more) = new
             .trash(bucket.clone(), name.to_string(), after, PAGE_SIZE)
             .await?;

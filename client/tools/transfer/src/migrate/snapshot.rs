@@ -291,8 +291,9 @@ impl Snapshot {
         })
     }
 
-    /// Hashes everything that is migrated, except what expires by `cutoff_ms`, because expiry is not a change
-    /// made by a user.
+    /// Hashes everything that is migrated, so that two snapshots can be compared. Pins and removed
+    /// versions that expire by `cutoff_ms` are left out, so that their expiry does not look like a
+    /// user's change.
     pub(super) fn digest(&self, cutoff_ms: u64) -> io::Result<blake3::Hash> {
         let mut hasher = blake3::Hasher::new();
         let mut add = |encoded: Vec<u8>| _ = hasher.update(&encoded);

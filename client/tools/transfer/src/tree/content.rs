@@ -14,8 +14,9 @@ use wmall_proto::{ChunkId, FileId};
 /// How long a file must stay unchanged before it is read. Longer than the granularity of file times, and than the
 /// pauses between the writes of one update.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
-/// How long after a change a file's times are not trusted. Writes through a memory map update them only once
-/// between two writebacks, which Linux starts after 30 seconds.
+/// For this long after a change, a file may change again without getting new timestamps. Writes
+/// through a memory map update the timestamps only once per writeback, and Linux starts a writeback
+/// after 30 seconds.
 const RECENT_WINDOW: Duration = Duration::from_secs(60);
 /// Bytes hashed at a time.
 const BUFFER_BYTES: u64 = 256 << 10;

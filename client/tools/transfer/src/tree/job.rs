@@ -74,11 +74,13 @@ pub(super) struct TransferJob {
     /// Options for every upload, without the object name.
     pub(super) put: PutOptions,
     pub(super) dry_run: bool,
-    /// Names that the source must have.
+    /// Files that must exist in the source (`--require`). If one is missing, the source's disk may
+    /// not be mounted, and nothing is changed.
     pub(super) markers: Vec<String>,
     pub(super) min_age: Option<std::time::Duration>,
     pub(super) purges_grown: bool,
-    /// Whether to upload an unchanged file whose object has an earlier key.
+    /// Whether to upload an unchanged file again if its object is encrypted with an older key of
+    /// the bucket.
     pub(super) renews_key: bool,
     /// The files that are known to be unchanged. Set only if the job makes several passes.
     pub(super) match_cache: Option<MatchCache>,
@@ -159,7 +161,8 @@ impl TransferJob {
             return Ok(true);
         }
 
-        // Decide this before reading: the file must have been at rest for the whole read.
+        // A match may be cached only if the file's timestamps were reliable during the whole read,
+        // so check the file's age before reading it.
         let at_rest = !stamp.is_recent();
         let same = self.starts_with_object(name, object).await?;
         self.match_cache

@@ -55,7 +55,8 @@ pub struct SyncOptions {
     pub markers: Vec<String>,
     /// How long a file must be unchanged before it is uploaded.
     pub min_age: Option<Duration>,
-    /// Whether to purge the replaced version of a file that has only grown.
+    /// Whether to permanently delete an object's previous version if the new file merely appends to
+    /// it.
     pub purges_grown: bool,
     /// Whether the caller will run many passes.
     pub is_watched: bool,
@@ -66,7 +67,8 @@ pub struct SyncOptions {
 pub enum PrefixChange {
     /// Removes the objects, permanently if `purge` is set.
     Remove { purge: bool },
-    /// For each name that is not in use, restores its newest removed version in this range.
+    /// For each name without a current object, restores the most recently removed version whose
+    /// number is in this range.
     Restore(RangeInclusive<u64>),
     /// Permanently deletes the removed versions.
     PurgeRemoved,
@@ -216,7 +218,8 @@ impl Transfer {
             Operation::Sync { direction, delete } => {
                 match direction {
                     Direction::Upload => check_source(&job.directory)?,
-                    // A restored cluster could replace local files with their older content.
+                    // After a metadata restore, the cluster may have older content than the local
+                    // files. Do not download until an operator has reviewed the restore.
                     Direction::Download if !job.dry_run => job.client.check_reviewed().await?,
                     Direction::Download => {}
                 }

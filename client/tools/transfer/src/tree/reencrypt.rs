@@ -169,7 +169,8 @@ impl ReencryptPass {
     }
 }
 
-/// Returns the bucket's keys. A key of release 0.2.0 is rotated first, so that the objects get bindings.
+/// Returns the bucket's keys. If the current key is from release 0.2.0, it is rotated first,
+/// because such a key does not bind an object's name to its content.
 async fn prepare_keys(job: &TransferJob) -> Result<SealKeys, TransferError> {
     let bucket = &job.remote.bucket;
     let read = async || {
@@ -223,7 +224,8 @@ pub async fn reencrypt(
 
     let keys = prepare_keys(&job).await?;
     if options.strict {
-        // Running writers use an earlier key for up to two seconds. Their objects must be in the listing.
+        // Other clients may keep encrypting with the previous key for up to two seconds. Wait, so
+        // that the listing includes their objects.
         tokio::time::sleep(std::time::Duration::from_secs(2)).await;
     }
 

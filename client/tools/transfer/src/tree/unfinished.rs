@@ -56,7 +56,8 @@ impl UnfinishedCheck {
         })
     }
 
-    /// Returns the outcome of a file that must not be uploaded yet.
+    /// Returns `None` if the file may be uploaded. If it is too new or is open for writing, returns
+    /// the outcome to report instead.
     pub(super) async fn check(
         &self,
         job: &TransferJob,

@@ -233,7 +233,8 @@ async fn try_upload(
             return Ok(None);
         }
 
-        // The stamp of a recently changed file may miss a write, so two reads must give the same CID.
+        // A recently changed file can be written again without getting new timestamps. Compute its
+        // CID now, and commit only if the upload has the same CID.
         let expected = if stamp.is_recent() {
             content::file_cid(&file, stamp.size, chunk_size, keys)?
         } else {

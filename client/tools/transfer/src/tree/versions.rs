@@ -15,8 +15,9 @@ use crate::error::TransferError;
 
 pub const ALL_VERSIONS: RangeInclusive<u64> = 0..=u64::MAX;
 
-/// Returns a number that orders versions by their time of removal. With versioning, the version
-/// number is the time of the write in microseconds, so the time of removal is used instead.
+/// Returns a number that sorts removed versions by when they were removed. Without versioning, that
+/// is the version number. With versioning, the version number is the time of the write, so the time
+/// of removal in microseconds is used instead.
 fn removal_number(entry: &TrashEntry) -> u64 {
     if entry.record.due_ms == KEPT_MS {
         entry.record.removed_ms * 1000
@@ -91,7 +92,9 @@ impl<'a> RemovedVersions<'a> {
             .is_some_and(|later| later.name == newest.name)
             && let Some(later) = self.page.pop_front()
         {
-            // A mirror stores the versions of a history newest first.
+            // In a versioned bucket, prefer the later version whatever its time of removal. A
+            // mirror writes an object's versions newest first, so those times can be in reverse
+            // order.
             let are_kept = newest.record.due_ms == KEPT_MS && later.record.due_ms == KEPT_MS;
             if are_kept || later.record.removed_ms >= newest.record.removed_ms {
                 newest = later;

@@ -34,7 +34,8 @@ const SESSION_MS: u64 = 5 * 60_000;
 const MAX_BODY: usize = 128 << 10;
 
 pub(crate) struct App {
-    /// The URLs under which a challenge is valid.
+    /// The explorer's URLs. A sign-in challenge includes the URL that the client used, and is
+    /// accepted for any of these.
     origins: Vec<String>,
     seal: CookieSigner,
     relay: Relay,
@@ -43,7 +44,8 @@ pub(crate) struct App {
 
 impl App {
     pub(crate) fn new(site: &Site, url: &str) -> Self {
-        // Browsers leave out a default port. Passkeys need a host name, so loopback also counts as `localhost`.
+        // Build the origins as a browser reports them, without a default port. For a loopback
+        // address, also accept `localhost`, because passkeys do not work with an IP address.
         let url = url
             .strip_suffix(if url.starts_with("https") {
                 ":443"

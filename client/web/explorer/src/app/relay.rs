@@ -108,7 +108,8 @@ impl Relay {
             .await
             .map_err(|_| timed_out())??;
 
-        // The call outlives a caller that gives up, so that a dead connection is noticed.
+        // Run the call in its own task, so that it continues if the HTTP client disconnects. Its
+        // timeout then still detects and discards a dead connection to the validator.
         let slot = self.0[index].clone();
         let permit = CALL_PERMITS
             .try_acquire()

@@ -31,7 +31,7 @@ pub(super) fn price_cell(units: u64) -> Cell {
     Cell::new(price(units), show_amount(units, PRICE_DECIMALS)).class("number")
 }
 
-/// A merchant's rate and deposit.
+/// The exchange rate of a merchant's points, and the POINT deposit that backs them.
 pub(super) struct MerchantPosition {
     pub(super) rate: Option<Rate>,
     pub(super) deposit: Option<Deposit>,
@@ -154,8 +154,8 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     Ok(Document::new("Assets").section("", [table, links]))
 }
 
-/// Returns the chart and the table of the last 100 rate postings. A change that was replaced while
-/// pending is left out.
+/// Returns a chart and a table of the exchange rate of a merchant's points, from its last 100
+/// updates. A scheduled rate that was replaced before it took effect is left out.
 async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
     if visit.status.first_indexed.is_none() {
         return Ok(vec![Block::text(

@@ -40,7 +40,9 @@ pub(super) fn stage(is_final: bool) -> Cell {
     }
 }
 
-/// Finds the sealed or tail segment that has a block, and the disks that hold it.
+/// Finds the archive file that contains the block at `height`, and describes that file and its
+/// disks. The file is either a complete segment, or a tail with the blocks after the last complete
+/// segment.
 async fn locate_in_archive(
     store: &Client,
     chain: &ChainId,

@@ -20,7 +20,8 @@ const RECENT_ROWS: usize = 8;
 /// Maximum number of blocks that one page reads to find those with transactions.
 const MAX_SCANNED_BLOCKS: usize = 400;
 
-/// Returns the blocks up to `last`, newest first, until `wanted` of them have transactions.
+/// Reads blocks backwards from the height `last`, until at least `wanted` of them have transactions
+/// or `MAX_SCANNED_BLOCKS` are read. Returns them newest first, including the empty blocks.
 async fn newest_blocks(visit: &Visit<'_>, mut last: u64, wanted: usize) -> Result<Vec<BlockView>> {
     let mut all = Vec::<BlockView>::new();
     while last > 0
@@ -42,7 +43,8 @@ async fn newest_blocks(visit: &Visit<'_>, mut last: u64, wanted: usize) -> Resul
     Ok(all)
 }
 
-/// Returns a table with one row per run of blocks, and the link to older ones.
+/// Returns a table of blocks, and the link to older blocks. Each item of `runs` becomes one row,
+/// and is either one block or several consecutive empty blocks.
 fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
     let mut first = 0;
     let rows = Vec::from_iter(runs.map(|run| {

@@ -18,7 +18,8 @@ use crate::language::{tr, word};
 use crate::names::grouped;
 use crate::site::Visit;
 
-/// Returns the links to a wallet's forms for the council. The explorer has none.
+/// Returns links to the council's forms named in `all`. They are shown only in a wallet whose
+/// account takes part in governance, and never in the explorer.
 fn council_forms(visit: &Visit<'_>, all: &[&'static str]) -> Block {
     visit.forms(if visit.viewer.governs { all } else { &[] }, "")
 }

@@ -19,7 +19,7 @@ pub(super) const DAY_MS: u64 = 86_400_000;
 /// Maximum number of transactions in an export.
 const MAX_EXPORT: usize = 20_000;
 
-/// An entry of a feed, as far as the caller may see it.
+/// A transaction in an account's history, reduced to the parts that the caller may see.
 pub(super) struct HistoryRow {
     receipt: Receipt,
     unsigned: Option<Unsigned>,
@@ -140,7 +140,8 @@ pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<Activity
     Ok(filter)
 }
 
-/// Returns an entry's changes that the filter selects, or one `None` if there are no changes.
+/// Returns the balance changes of a history entry that match the filter. If none match, returns a
+/// single `None`, so that the entry still gets a row.
 fn changes(entry: &ActivityEntry, filter: &ActivityFilter) -> Vec<Option<ChangeView>> {
     let fits = |change: &&ChangeView| {
         filter.asset.is_none_or(|asset| asset == change.asset)

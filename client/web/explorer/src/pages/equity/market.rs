@@ -81,7 +81,8 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
     ))
 }
 
-/// Shows the treasury's prices for WMALL, for each side that still has capacity today.
+/// Shows the prices at which the treasury sells and buys WMALL. A price is omitted once the
+/// treasury has reached today's limit for that direction.
 async fn treasury_quotes(visit: &Visit<'_>) -> Result<Vec<Block>> {
     let mut facts = Vec::new();
     for (key, side) in [

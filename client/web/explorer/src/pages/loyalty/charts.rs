@@ -51,8 +51,9 @@ impl DayTotals {
     }
 }
 
-/// Returns each day's start, its number of active members, and its number of returning members. A
-/// returning member has an earlier entry, on the same day or before.
+/// Returns, for each day, its start time and its numbers of active and of returning customers. A
+/// customer is active if a till recorded an entry for it that day. It is returning if it also has
+/// an earlier entry in `days`, even on the same day.
 fn member_counts(days: &BTreeMap<u64, DayTotals>) -> Vec<(u64, usize, usize)> {
     let mut seen = BTreeSet::new();
     let count = |(start, day): (&u64, &DayTotals)| {
@@ -65,8 +66,8 @@ fn member_counts(days: &BTreeMap<u64, DayTotals>) -> Vec<(u64, usize, usize)> {
     days.iter().map(count).collect()
 }
 
-/// Attributes the till entries of each voucher claimed since `start` to the wallet that claimed the
-/// voucher.
+/// Moves the till entries of each voucher claimed since `start` to the wallet that claimed it. A
+/// voucher has its own account, so it would otherwise count as a separate customer.
 async fn merge_vouchers(
     visit: &Visit<'_>,
     program: &Program,

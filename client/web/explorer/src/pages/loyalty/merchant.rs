@@ -42,7 +42,8 @@ fn merchant_page(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> Docume
     .tabs(tabs(visit, merchant))
 }
 
-/// Returns the links to a wallet's forms for this merchant. The explorer has none.
+/// Returns links to the forms named in `all`, with this merchant filled in. Only the wallet shows
+/// forms, so in the explorer there are no links.
 fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str]) -> Block {
     visit.forms(all, &format!("?merchant={}", merchant.address()))
 }
@@ -292,7 +293,8 @@ pub(crate) async fn statements(
         .section("Closed statements", [table, older]))
 }
 
-/// Returns a closed statement. The council and arbiters see it while it waits for a ruling.
+/// Returns the merchant's settlement statement for a period that has ended. The council and
+/// arbiters may see it only while it is disputed.
 pub(crate) async fn closed_statement(
     visit: &Visit<'_>,
     merchant: AccountId,

@@ -20,7 +20,8 @@ pub(super) async fn overview(
     query: &Params,
 ) -> Result<Document> {
     let page = console_page(visit, &merchant, "Shop")?;
-    // These actions are for the sender's own shop, so staff must not get them.
+    // These forms act on the shop of the account that signs them. Show them only to the merchant
+    // itself, and not to its staff.
     let owner_forms = |all: &[&'static str]| {
         forms(
             visit,
