@@ -149,9 +149,10 @@ impl Statement {
                         .ledger_events()
                         .try_for_each(|event| self.add_event((by, time), event))?;
 
-                    // Report a shared action under its own id. The hash chain names the transaction
-                    // that scheduled it, but another account may have sent that transaction, and
-                    // this account could not look it up.
+                    // For a scheduled action that concerns several accounts, report the action's
+                    // own receipt id. The balance's hash chain names the transaction that scheduled
+                    // the action, but another account may have sent that transaction, and this
+                    // account could not look it up.
                     if crate::framework::access::is_scheduled_batch(&receipt) {
                         self.changes
                             .iter_mut()
@@ -191,7 +192,8 @@ impl Statement {
         Ok(())
     }
 
-    /// Whether `id` shares this account's balances. The state compares prefixes only.
+    /// Whether `id` refers to the statement's account. Balances are keyed by a prefix of the
+    /// account id, so only the prefixes are compared.
     fn is_own(&self, id: &AccountId) -> bool {
         id.prefix() == self.account.prefix()
     }

@@ -32,8 +32,8 @@ pub(super) struct Composer {
     new_views: VecDeque<NewView>,
     nonces: VecDeque<Nonce>,
     changes: BTreeMap<(Epoch, View, Seat), ViewChange>,
-    /// Prepare votes, grouped by what they vote for. A quorum forms a certificate that only the adversary may
-    /// have.
+    /// The prepare votes received, grouped by what they vote for. From a quorum of them the
+    /// adversary can build a prepared certificate that possibly no correct validator has.
     prepares: BTreeMap<(Epoch, View, Sequence, Digest), BTreeMap<Seat, SignedVote>>,
     /// Number of batches made up so far.
     forged_batches: usize,

@@ -37,8 +37,8 @@ impl World {
         }
     }
 
-    /// Injects a random fault: crashes nodes, starts or ends a partition, or changes the audiences
-    /// of the twins.
+    /// Injects a random fault: crashes nodes, starts or ends a partition, or changes which peers
+    /// each twin talks to. Twins are two nodes that share one validator key.
     pub(super) fn inject_fault(&mut self) {
         let mut rng = self.streams.fork(Stream::Fault);
         if self.healed || !self.faults.should_inject(FaultKind::Break, 0) {

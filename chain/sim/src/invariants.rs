@@ -146,8 +146,8 @@ impl InvariantChecker {
         }
     }
 
-    /// Checks that execution stays within the bound above the real archived height, whatever adversaries
-    /// report.
+    /// Checks that a node executes no block beyond `bound`, the limit derived from the true
+    /// archived height. False heights that adversaries report must not raise this limit.
     pub fn check_archive_bound(&mut self, node: usize, sequence: Sequence, bound: u64) {
         if sequence.0 > bound {
             self.fail(format!(
@@ -255,7 +255,8 @@ impl InvariantChecker {
             ));
         }
 
-        // The window, a checkpoint for each block in it, and one checkpoint per validator beyond it.
+        // The log may hold one entry per sequence in the window, one checkpoint for each of those
+        // sequences, and one checkpoint beyond the window from each validator.
         let max_log_size = 2 * window as usize + 4 + replica.set().size();
         if replica.log_size() > max_log_size {
             self.fail(format!(

@@ -14,7 +14,8 @@ use crate::ledger::{Ledger, Request, decode};
 pub struct Node {
     /// Index among all nodes, including those outside the validator set.
     pub index: usize,
-    /// The node's public key. Twins share one.
+    /// The node's public key. Two nodes can share a key, to simulate a validator that equivocates;
+    /// such nodes are called twins.
     pub key: PublicKey,
     /// The signature scheme and key number from which the node's signer is derived.
     pub(super) key_source: (SignatureScheme, usize),
@@ -193,7 +194,8 @@ impl Node {
         self.syncing = 0;
         self.tick_at = None;
         self.fetching = None;
-        // No peer has learned of the records that were lost.
+        // Fall back to the view on disk. This is no regression that peers could see, because
+        // messages are sent only after their records are synced.
         self.highest_view = (self.disk.set.epoch().0, self.disk.view.0);
         kept
     }

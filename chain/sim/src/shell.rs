@@ -136,7 +136,8 @@ impl World {
             Output::Execute(block) => self.execute(index, &block),
             Output::SyncState(certificate) => {
                 let node = &mut self.nodes[index];
-                // A repeated request for the same checkpoint starts no second search.
+                // If the node is already fetching this checkpoint's state, do not start a second
+                // transfer.
                 if node.fetching.replace(certificate.vote.sequence)
                     != Some(certificate.vote.sequence)
                 {
@@ -250,7 +251,8 @@ impl World {
         let state = node.ledger.digest;
         let change = node.ledger.change.clone();
 
-        // As in the real ledger, empty and small blocks have checkpoints of their own.
+        // Like the real ledger, take an extra checkpoint after an empty or small block, in addition
+        // to those at the regular interval.
         let is_extra = self.has_extra_checkpoints && block.proposal.batches.len() <= 1;
         if is_extra {
             node.replica

@@ -9,7 +9,9 @@ use wmall_rbft::Bug;
 use crate::fault::Fault;
 use crate::world::{Run, run_with};
 
-/// Number of message orders to try when removing all faults of one kind, and when removing a chunk of faults.
+/// How many message orderings the shrinker tries before it concludes that some faults are needed
+/// for the failure: first when it removes all faults of one kind, then when it removes a chunk of
+/// faults.
 const ORDERS: [u64; 2] = [12, 3];
 
 /// A shrunk failure.

@@ -17,8 +17,9 @@ fn primary(set: &ValidatorSet, view: View) -> Seat {
     Seat((view.0 % set.size() as u64) as u16)
 }
 
-/// The start of a view, derived from its `ViewChange` messages: max-s, and the proposals that it repeats (the
-/// set O).
+/// What a new view starts with, derived from its `ViewChange` messages: the highest prepared
+/// sequence (max-s in the PBFT paper), and the proposals carried over from earlier views (the set
+/// O).
 struct ViewStart {
     max_sequence: u64,
     reproposed: BTreeMap<u64, Digest>,
@@ -49,7 +50,7 @@ pub struct Spec {
     chain: ChainId,
     checker: &'static dyn Checker,
     interval: u64,
-    /// The checkpoints that the ledger has requested between the boundaries.
+    /// The sequences at which the ledger has requested a checkpoint outside the regular interval.
     extra_checkpoints: BTreeSet<Sequence>,
     sets: BTreeMap<u64, ValidatorSet>,
     /// Last sequence before each epoch.

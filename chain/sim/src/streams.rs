@@ -64,8 +64,8 @@ impl Streams {
         })
     }
 
-    /// Returns a separate generator for one event, so that the stream advances by one draw however many the
-    /// event makes.
+    /// Returns a new generator for one event, seeded from `stream`. The stream then advances by
+    /// exactly one draw, no matter how many random numbers the event uses.
     pub(super) fn fork(&mut self, stream: Stream) -> Rng {
         Rng::new(self.of(stream).any())
     }

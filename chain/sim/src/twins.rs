@@ -14,7 +14,8 @@ use crate::world::World;
 pub(super) struct Twins {
     /// Maps the index of each original node to that of its twin.
     second: BTreeMap<usize, usize>,
-    /// Nodes connected to the second twins. All others are connected to the original nodes.
+    /// The nodes that talk to the added copy in each pair of twins. All other nodes talk to the
+    /// original.
     audience: BTreeSet<usize>,
 }
 

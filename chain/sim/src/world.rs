@@ -100,7 +100,7 @@ impl Ord for ScheduledEvent {
 
 /// The state of one simulation run.
 pub struct World {
-    /// Whether the ledger takes checkpoints between the boundaries.
+    /// Whether the ledger also takes checkpoints outside the regular checkpoint interval.
     pub has_extra_checkpoints: bool,
     pub(super) chain: ChainId,
     pub(super) config: Config,
@@ -680,7 +680,8 @@ impl World {
             .by_key
             .get(peer)
             .is_some_and(|n| self.nodes[*n].byzantine);
-        // For correct peers, a sample is enough.
+        // Check after every message from an adversary, but only at every 16th event for a correct
+        // peer.
         if node.byzantine || !(adversary || self.report[Count::Events].is_multiple_of(16)) {
             return;
         }

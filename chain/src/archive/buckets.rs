@@ -46,7 +46,8 @@ const HEADER_READ_BYTES: u64 = 8 << 10;
 const TABLE_READ_BYTES: u64 = 64 << 10;
 /// Size of the largest segment table that is read.
 const MAX_TABLE_BYTES: u64 = 16 << 20;
-/// Size of the largest run of blocks between two waypoints of a segment's table.
+/// Maximum number of bytes downloaded to read one block. A segment's table has the offsets of only
+/// some blocks, so the download spans all blocks between two such offsets.
 const MAX_BLOCK_RUN_BYTES: u64 = 256 << 20;
 
 /// The properties of the store on which pruning depends.
@@ -55,7 +56,8 @@ pub(crate) struct StoreProtection {
     pub(crate) bucket: BucketName,
     pub(crate) survives_node_loss: bool,
     pub(crate) retention_ms: u64,
-    /// The version of the store's cluster map. A metadata restore makes it jump.
+    /// The version of the store's cluster map. A jump in it shows that the store's metadata was
+    /// restored from a backup.
     pub(crate) map_version: u64,
 }
 
@@ -213,8 +215,9 @@ impl Buckets {
             .is_some())
     }
 
-    /// Lists the files of `kind` whose last block is `height`. Certificates are listed from both buckets,
-    /// because those of tails are in the short-term one.
+    /// Lists the files of `kind` whose last block is `height`. Certificates are listed from both
+    /// buckets, because the certificate of a tail (a copy of the still unsealed segment) is kept in
+    /// the short-term bucket.
     pub(crate) fn list_at(
         &self,
         kind: Kind,

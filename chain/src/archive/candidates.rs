@@ -188,8 +188,8 @@ impl<'a> Candidates<'a> {
 
     /// Returns the next file, or `None` at the end of the listing or at the deadline `until`.
     ///
-    /// There can be any number of invalid names, so this fails with a timeout only if the store returns no
-    /// names at all.
+    /// A hostile validator can add any number of invalid names, so finding the next valid one can
+    /// take long. A timeout is therefore an error only if the listing has not advanced at all.
     async fn next_before(&mut self, until: Instant) -> Result<Option<StoredFile>, ArchiveError> {
         while Instant::now() < until {
             let before = self.after.clone();

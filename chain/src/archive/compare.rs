@@ -27,7 +27,8 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(8);
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for reading one certificate.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long unreadable files or a flood of invalid ones may keep a validator from archiving.
+/// How long comparisons may keep failing on unreadable files, or on a flood of invalid ones, before
+/// they count as successful. A validator cannot archive until a comparison has succeeded.
 const MAX_INCOMPLETE_TIME: Duration = Duration::from_secs(300);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -43,9 +44,9 @@ struct Comparison<'a> {
     newer: Vec<CertifiedCheckpoint>,
     /// Validator sets that were learnt from the archive's epoch records.
     clients: BTreeMap<Epoch, LightClient>,
-    /// Whether the store answered a listing in this run.
+    /// Whether the store has answered a listing during the current comparison.
     has_listed: bool,
-    /// Whether the store delivered a file in this run.
+    /// Whether the store has delivered a file during the current comparison.
     has_read: bool,
 }
 
@@ -85,7 +86,9 @@ pub(super) async fn compare(
         if !comparison.has_listed || outcome.is_ok() {
             failing_since = Instant::now();
         }
-        // Files that were not examined are tried again in later runs.
+        // If the store answers but comparisons have failed for too long, treat this one as
+        // successful so that archiving can start. Later comparisons retry the files that were not
+        // examined.
         let outcome = if failing_since.elapsed() < MAX_INCOMPLETE_TIME {
             outcome
         } else {
@@ -136,7 +139,8 @@ impl Comparison<'_> {
         loop {
             let stable = self.stable();
             let newest = self.newer.last().map(|c| c.checkpoint.sequence);
-            // A validator that is far behind needs only the newest of the certificates above it.
+            // Of the certificates above the local stable checkpoint, only the newest matters for
+            // catching up, so skip those older than the newest one found so far.
             let is_relevant = |name: &ArchiveName| name.last <= stable || Some(name.last) >= newest;
             let is_new = |name: &ArchiveName| is_relevant(name) && !self.seen.has(name);
             let found = self
@@ -229,8 +233,10 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Verifies a certificate's signatures. Validators whose epoch ended at or below the agreed height have
-    /// retired, so their keys cannot stop the chain.
+    /// Verifies a certificate's signatures.
+    ///
+    /// Rejects certificates from an epoch that ended at or below `self.agreed`. Otherwise the keys
+    /// of former validators could fake a fork, and so stop the chain.
     async fn verify(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ArchiveError> {
         let ends = self.context.ledger.state().ends()?;
         let ended = ends

@@ -188,8 +188,8 @@ impl Draft {
         Ok(self.last() > before)
     }
 
-    /// Writes the draft's blocks up to `last` as a complete segment to a separate file, which the next cut
-    /// overwrites. Encrypts it if there is a `key`. Returns that file's path and id.
+    /// Writes the draft's blocks up to `last` to a separate file as a complete segment, encrypted
+    /// if there is a `key`. Returns that file's path and id. The next call overwrites the file.
     pub(super) fn cut(
         &mut self,
         last: Sequence,

@@ -22,7 +22,8 @@ use crate::storage::ledger::Ledger;
 
 const PREFIX: &str = "keys/";
 const MAX_RECORD_BYTES: u64 = 1 << 20;
-/// Maximum number of keys of one epoch that are passed on, so that a hostile member cannot overfill a record.
+/// Maximum number of one epoch's keys that are copied into later key records. Without a limit, a
+/// hostile validator could publish so many keys that those records become too large.
 const MAX_KEYS_PER_EPOCH: usize = 4;
 
 /// The epoch and the slot of a record.
@@ -216,7 +217,8 @@ impl ChannelKeys<'_> {
                 .filter(|record| record.epoch == *epoch);
             let record = record.filter(|record| epochs.members(*epoch).contains(&record.signer));
 
-            // A member that is about to leave must not choose the key of a later epoch.
+            // Ignore keys for epochs after the record's own. Otherwise a validator that is about to
+            // leave the channel could choose, and so know, a later epoch's key.
             for (key_epoch, secret) in record
                 .into_iter()
                 .flat_map(|record| record.secrets)
@@ -241,7 +243,9 @@ impl ChannelKeys<'_> {
         let epochs = EpochMembership::of(ledger)?;
         let mut listed = self.list().await?;
 
-        // A restore of the store's metadata loses records, and files that can be salvaged still need them.
+        // Upload the local copies of key records that the store no longer lists. A restore of its
+        // metadata can lose records, which are still needed to decrypt files recovered from the
+        // data nodes.
         for (file, epoch) in self.records.copies() {
             if !listed.files.values().any(|stored| *stored == file) {
                 self.put(&listed, epoch, &self.records.read_copy(&file)?)

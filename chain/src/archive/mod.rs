@@ -72,7 +72,8 @@ pub(crate) use self::status::ArchiveStatus;
 
 /// Interval between polls of the chain and the store.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Interval between checks that the tail is still in the store.
+/// Interval between checks that the tail, the archived copy of the still unsealed segment, is still
+/// in the store.
 const TAIL_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// Delay before retrying after an error.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -109,7 +110,8 @@ pub(crate) struct Archiver {
     tail: Option<ArchiveName>,
     check_tail_at: Instant,
     pending: Option<PendingFile>,
-    /// When the current wait for a file to be archived began. This validator's turn is counted from then.
+    /// When this validator began to wait for the pending file to appear in the store. It writes the
+    /// file itself once its `write_delay` has passed since then.
     pending_since: Option<Instant>,
     /// The height below which tails are outdated, and the time at which they became so.
     outdated: Option<(Sequence, Instant)>,
@@ -244,7 +246,8 @@ impl Archiver {
                 .instrument(wmall_traces::task("archive", None, None))
                 .await;
 
-            // Until the first comparison succeeds, its error is the reason why nothing is archived.
+            // Nothing is archived until the archive has been compared with the local history. Until
+            // then, a successful round must not clear the comparison's error from the status.
             if outcome.is_err() || self.context.status.has_compared() {
                 self.context
                     .status
@@ -339,7 +342,8 @@ impl Archiver {
             })
             .await?;
         if let DraftStatus::Lacks(block) = extent {
-            // Stop reporting a stale segment start, which could outvote the current one of other validators.
+            // Stop telling peers where the open segment starts. This validator's value is stale,
+            // and a peer accepts any start that F + 1 validators report.
             self.context.status.record_segment(None);
             return self.resume_draft(block).await;
         }
@@ -507,7 +511,7 @@ impl Archiver {
             return Ok(false);
         };
 
-        // Every cut uses the same local file, so the next one overwrites the pending file.
+        // Building the tail for comparison overwrites the local file that `pending` refers to.
         self.pending = None;
         if self.cut(Kind::Tail, peer_tail.name.last).await?.0 == peer_tail.name {
             // A tail that is gone or not durable must not delay this validator's own tail.

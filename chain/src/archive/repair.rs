@@ -123,7 +123,8 @@ impl SealedArchive<'_> {
         })
     }
 
-    /// Writes the segment that begins at `start` to a file. It ends where the chain's rule cuts it, or at `last`.
+    /// Rebuilds the segment that begins at `start` from local blocks, and writes it to a file. The
+    /// segment ends when it is full according to the chain's `ArchiveRule`, or at block `last`.
     async fn rebuild(
         &self,
         directory: &Path,

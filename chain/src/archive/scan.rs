@@ -207,7 +207,8 @@ impl SealedArchive<'_> {
 
             let last = Sequence(resumes.0 - 1);
             match missing.last_mut() {
-                // An invalid name in the middle of a gap must not split it.
+                // Extend the previous gap if this one follows it directly. The segment that seemed
+                // to end that gap has turned out to be invalid.
                 Some(MissingItem::Blocks { last: before, .. }) if before.next() == next => {
                     *before = last
                 }

@@ -36,7 +36,9 @@ async fn blocking<T: Send + 'static>(
 }
 
 impl SnapshotFiles {
-    /// Derives the files. With a `key`, this reads the whole snapshot.
+    /// Computes the archive names of a snapshot's files, and its index as stored. With an
+    /// encryption `key`, this reads the whole snapshot, because the names contain hashes of the
+    /// encrypted content.
     pub(super) async fn of(
         ledger: &Ledger,
         snapshot: &LocalSnapshot,

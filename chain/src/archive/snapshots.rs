@@ -149,7 +149,8 @@ async fn ensure_archived(
         }
     }
 
-    // Every validator writes the proofs, so a writer that omits them does no harm.
+    // Write the proofs even if another validator uploaded the snapshot, because that validator may
+    // have omitted them.
     put_proofs(&context.ledger, buckets, snapshot).await?;
     if present < all.len() {
         // Write the index last, so that a reader who finds it also finds the other files.

@@ -64,7 +64,8 @@ impl ArchiveStatus {
         self.lock().scanned_map_version = Some(map_version);
     }
 
-    /// Lowers a persisted height so that it claims no block in a gap.
+    /// Returns `persisted`, the height up to which blocks count as archived, lowered to just before
+    /// the first block that is missing from the archive.
     pub(crate) fn limit_persisted(&self, persisted: u64) -> u64 {
         let archive = self.lock();
         let firsts = archive.gaps.values().filter_map(|gap| gap.first_block);

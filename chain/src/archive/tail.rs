@@ -11,8 +11,9 @@ use super::status::{ArchiveGap, ArchivePart};
 use super::{Archiver, TAIL_CHECK_INTERVAL};
 
 impl Archiver {
-    /// Forgets the tail if it is gone, so that the archiver finds a longer one or writes it again. `first` is
-    /// the first block of the open segment.
+    /// Periodically checks that the store still has the tail, the archived copy of the unsealed
+    /// segment that starts at block `first`. If the tail is gone, forgets it, so that the archiver
+    /// finds a longer one or writes it again.
     pub(super) async fn check_tail(&mut self, first: Sequence) -> Result<(), ArchiveError> {
         if Instant::now() < self.check_tail_at {
             return Ok(());

@@ -33,7 +33,8 @@ struct Upkeep<'a> {
     prune_error: Option<String>,
 }
 
-/// Runs until the validator stops.
+/// Periodically scans the archive, repairs gaps and prunes local blocks, until the validator stops
+/// or finds a fork.
 pub(super) async fn upkeep(sealed: SealedArchive<'_>, genesis_time: Time) {
     let (invalid, oldest_written_ms, scanned_to, prune_error) = Default::default();
     let next_scan = Instant::now();
@@ -86,7 +87,8 @@ impl Upkeep<'_> {
             catalog,
             ..
         } = self.sealed;
-        // A validator that is still joining the open segment does not know where the sealed part ends.
+        // The sealed segments end just before the open segment. A validator that started from a
+        // snapshot may not know yet where that is.
         let Some(end) = context
             .status
             .segment()
@@ -100,7 +102,8 @@ impl Upkeep<'_> {
             .status
             .archive_view()
             .is_scanned_at(protection.map_version);
-        // Joining at a later segment skips segments that are not in the catalog yet.
+        // After a snapshot restore, the archiver can jump ahead to a later segment. The segments
+        // that it skipped are not in the catalog, so a scan must find them.
         let mut unscanned = std::iter::successors(Some(self.scanned_to.next()), |next| {
             catalog.covering(*next).map(|segment| segment.last.next())
         });

@@ -64,8 +64,8 @@ impl Engine {
 
         tracing::info!(%height, "the archive has a newer certified checkpoint; catching up before voting");
         self.parts.status.set_adopting(Some(height));
-        // A restored log may hold a nonce that has already been used to rejoin, so always draw a
-        // new nonce.
+        // Treat the votes as lost even if the log already says that they are. A log restored from a
+        // backup may hold a rejoin nonce that was used before, and `forget_votes` draws a new one.
         if self.is_log_stale(newer) {
             self.forget_votes();
         }
@@ -108,7 +108,8 @@ impl Engine {
         }
     }
 
-    /// Whether a message must not be sent yet because it can carry a vote. Consensus tolerates lost messages.
+    /// Whether `message` must be dropped because it can carry a vote, and this validator is still
+    /// catching up to the archive. Dropping is safe, because consensus tolerates lost messages.
     pub(super) fn withholds(&self, message: &Message) -> bool {
         use Message::{Checkpoint, Commit, NewView, Pqc, PrePrepare, Prepare, ViewChange};
         matches!(
@@ -190,7 +191,8 @@ impl Engine {
                     }
                 }
 
-                // One search covers one epoch, so adoption continues as soon as a checkpoint is reached.
+                // One search of the archive finds checkpoints of only one epoch. While catching up
+                // to the archive, search again as soon as the stable checkpoint advances.
                 let reached =
                     heights.wait_for(|now| now.stable > stable && status.adopting().is_some());
                 let _ = tokio::time::timeout(ARCHIVE_POLL_INTERVAL, reached).await;

@@ -76,8 +76,11 @@ impl BatchBounds {
         MAX_BLOCK_BYTES / self.active_limits(1, stable).next().unwrap_or(1).max(1)
     }
 
-    /// Returns the maximum number of batches in this validator's proposals. A higher limit takes effect only
-    /// after two windows, when the larger batches of the old parameters are already in blocks.
+    /// Returns the maximum number of batches in this validator's proposals.
+    ///
+    /// A raised limit takes effect only after two consensus windows. Batches built under the old,
+    /// lower limit may be larger, and must be in blocks by then, so that no block exceeds its size
+    /// limit.
     pub(super) fn proposed_count(&self, stable: Sequence) -> usize {
         self.active_limits(2, stable).fold(usize::MAX, usize::min)
     }

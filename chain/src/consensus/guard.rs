@@ -113,8 +113,11 @@ impl VoteGuard<'_> {
         (vote.seat == self.own_seat && !self.is_accounted_for(&vote.vote)).then_some(vote.vote)
     }
 
-    /// Whether the vote log can account for this vote. The log keeps only the latest vote for each sequence
-    /// above the stable checkpoint.
+    /// Whether `vote`, which this validator's key signed, is consistent with the vote log.
+    ///
+    /// The log keeps only the latest vote for each sequence above the stable checkpoint. Older
+    /// votes, checkpoint votes and votes of other epochs cannot be checked, and count as
+    /// consistent.
     fn is_accounted_for(&self, vote: &Vote) -> bool {
         let Durable {
             set,

@@ -129,8 +129,8 @@ pub(crate) struct Engine {
     written_records: u64,
     /// Number of those records that are synced.
     synced_records: u64,
-    /// Stable checkpoints that are not durable yet, each with the number of synced records that
-    /// makes it durable.
+    /// Stable checkpoints whose vote log record is not synced yet. Each is paired with the value
+    /// that `synced_records` must reach for that record to be durable.
     unsynced_checkpoints: VecDeque<(u64, Certificate)>,
     pending: PendingTransactions,
     /// Batches of this validator that consensus has not stored yet.
@@ -367,7 +367,8 @@ impl Engine {
     /// Starts tracking the transactions of a stored batch. Returns true if none of them can execute any more.
     fn track_batch(&mut self, digest: Digest, held: &LoadedBatch, now: Time) -> bool {
         let Self { parts, pending, .. } = self;
-        // An unreadable state stops the executor. Until then, assume that no nonce is used.
+        // If the nonce cannot be read, assume that none is used. The error needs no handling here,
+        // because an unreadable state also stops the executor.
         let next = |lane: &Lane| parts.ledger.next_nonce(lane).unwrap_or(0);
         let transactions = held.transactions.iter().map(|(transaction, _)| transaction);
         pending.insert(digest, transactions, now, next)

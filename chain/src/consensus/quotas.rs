@@ -13,7 +13,8 @@ const FOLLOWERS_BYTES_PER_SECOND: f64 = (8 << 20) as f64;
 /// Burst allowance: a peer may use this much time's worth of its rate in advance.
 const BURST: Duration = Duration::from_secs(1);
 
-/// The time until which each validator has spent its quota. The key `None` stands for all followers.
+/// Rate-limits the batches sent to each peer. Each entry is the time at which the bytes already
+/// sent to a validator would be used up at its permitted rate. All followers share the key `None`.
 #[derive(Default)]
 pub(super) struct SendQuotas(BTreeMap<Option<Seat>, Instant>);
 

@@ -71,7 +71,9 @@ impl Engine {
 
         let seats = reader.seats()?;
         let change = reader.change()?;
-        // If consensus is already in the next epoch, the change may be this validator's own completed rejoin.
+        // Skip the check if consensus is already in the next epoch. The state's pending change may
+        // then be this validator's own completed rejoin, which would look like another process
+        // using its key.
         if seats.epoch >= self.replica.epoch() {
             self.check_rejoining(change.as_ref())?;
         }
@@ -164,7 +166,7 @@ impl Engine {
         }
 
         if let Err(why) = outcome {
-            // Consensus repeats the request.
+            // No retry is needed here, because consensus requests the state transfer again.
             tracing::info!(
                 name: "failed_to_bring_the_state_up_to_date",
                 checkpoint = %certificate.vote.sequence, why,

@@ -14,8 +14,9 @@ use crate::network::MAX_SUBMITTED;
 
 /// Interval between checks of free space while the disk is nearly full.
 const DISK_FULL_BACKOFF: Duration = Duration::from_secs(1);
-/// Delay after a small batch, for each earlier batch in flight. Every batch costs each validator a
-/// sync and several signatures, so a busy chain needs larger batches.
+/// After submitting a small batch, the engine waits this long for each of its earlier batches still
+/// in flight, so that the next batch grows. Every batch costs each validator a disk sync and
+/// several signatures, so a busy chain needs larger batches.
 const DELAY_PER_BATCH: Duration = Duration::from_millis(20);
 
 impl Engine {
@@ -104,9 +105,11 @@ impl Engine {
         done
     }
 
-    /// Evicts done batches from memory; they stay on disk. This validator's batches stop counting as in
-    /// flight even if no block ever includes them, since their transactions may have executed in other
-    /// batches.
+    /// Evicts from memory the `done` batches, none of whose transactions can still execute. They
+    /// stay on disk.
+    ///
+    /// This validator's own batches among them stop counting as in flight. No block may ever
+    /// include them, because their transactions may have executed in other batches.
     pub(super) fn unload_done_batches(&mut self, done: &[Digest]) {
         self.in_flight.retain(|batch, _| !done.contains(batch));
         self.parts.batches.unload(done);

@@ -45,7 +45,8 @@ pub(crate) struct ExecutedBlock {
 
 /// Number of checkpoints whose changes may accumulate in memory while blocks are replayed.
 const MAX_UNFLUSHED_CHECKPOINTS: usize = 64;
-/// The same limit in bytes. In a large state, every changed key has a page of its own.
+/// Bytes of state changes that may accumulate in memory while blocks are replayed. They add up
+/// quickly in a large state, where each changed key touches a different page.
 const MAX_UNFLUSHED_BYTES: usize = 64 << 20;
 
 /// A decoded batch: the key of the validator that created it, and its transactions.

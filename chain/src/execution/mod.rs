@@ -186,7 +186,8 @@ impl Worker {
                     .ledger
                     .announce(|heights| heights.stable = heights.stable.max(stable));
 
-                // Validators are most likely to choose the same height at a regular checkpoint.
+                // Take snapshots only at multiples of the checkpoint interval, so that all
+                // validators are likely to snapshot the same height.
                 let is_regular =
                     stable.is_multiple_of(self.extender.ledger.config.checkpoint_interval);
                 if is_regular && self.extender.ledger.snapshots.is_due(Sequence(stable)) {

@@ -17,7 +17,8 @@ use crate::storage::reader::BlockReader;
 const MAX_FILTERED: usize = 100_000;
 /// Maximum number of entries that are summed to compute one page's balances.
 const MAX_SUMMED: usize = 1_000_000;
-/// How long a page waits for the index to reach the state from which its balances are computed.
+/// How long a request for a page of activity waits for the index to catch up with the ledger.
+/// Running balances can be computed only once it has.
 const INDEX_WAIT: Duration = Duration::from_secs(2);
 
 type Page = Vec<(PlaceView, Deltas)>;

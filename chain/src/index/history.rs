@@ -32,7 +32,8 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
         for height in index.expiring_blocks(executed) {
             match reader.read_in_background(Sequence(height)).await {
                 Ok(block) => leaving.extend(block),
-                // The archive may be unavailable. Drop the blocks that were read now, and the rest later.
+                // The archive may be unavailable. Remove from the index only the expired blocks
+                // read so far; a later pass handles the rest.
                 Err(_) => break,
             }
         }

@@ -18,7 +18,8 @@ use crate::storage::reader::BlockReader;
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Runs until the validator stops.
+/// Keeps adding older blocks to the index until it covers `rpc.index_blocks` blocks. Runs until the
+/// validator stops.
 pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
     let mut is_failing = false;
     loop {

@@ -61,7 +61,8 @@ impl SearchDatabase {
             place.execute(params![product.id, product.search_rank() as i64])?;
         }
 
-        // FTS5 starts a new segment whenever a row id is lower than the previous one.
+        // Insert in order of row id, because FTS5 starts a new index segment whenever a row id is
+        // lower than the previous one.
         let mut sorted = Vec::from_iter(products);
         sorted.sort_by_key(|product| product.search_rank());
         for product in sorted {

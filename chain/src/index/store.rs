@@ -54,7 +54,8 @@ pub(crate) struct Index {
     range: watch::Sender<(u64, u64)>,
     /// Held while the range of blocks changes, at either end.
     writing: Mutex<()>,
-    /// The first block whose recipients are indexed. The refill indexes earlier blocks again.
+    /// The first block for which the index lists the accounts that received each asset.
+    /// `refill_index` indexes earlier blocks again to add them.
     recipients_from: AtomicU64,
 }
 

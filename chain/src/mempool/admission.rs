@@ -18,8 +18,8 @@ use crate::storage::view::NextRules;
 /// Free disk space in bytes below which transactions are rejected. It covers the next segment of each log, so
 /// that the validator can keep voting and storing blocks for a while.
 pub(crate) const RESERVED_DISK_BYTES: u64 = 384 << 20;
-/// Minimum remaining validity of a transaction that pays a fee, in milliseconds. A transaction that expires
-/// on its way into a block is stored without paying.
+/// How long a transaction that pays a fee must still be valid to be admitted, in milliseconds. If
+/// it expired on its way into a block, it would take up space in that block without paying the fee.
 const MIN_VALID_MS: u64 = 5_000;
 /// Retry delay suggested to clients after a temporary rejection, in milliseconds.
 const RETRY_AFTER_MS: u64 = 500;
@@ -132,8 +132,9 @@ impl Mempool {
         }
 
         let answer = self.admit_new(transaction, id, source, fees);
-        // This same transaction may have used the nonce or the funds, in a block that is being
-        // written or that became durable after the lookup.
+        // A refusal for a used nonce or missing funds may be caused by this very transaction, if it
+        // executed in a block that the lookup above could not see yet. Report it as accepted in
+        // that case.
         let may_be_used = matches!(
             answer.code,
             Some(RefusalCode::NonceUsed | RefusalCode::CannotPay)
@@ -152,7 +153,8 @@ impl Mempool {
         nonce: u64,
         id: &TransactionId,
     ) -> Result<bool, StateError> {
-        // The tracker learns of a block before the state does, so it is checked second.
+        // Read the nonce first. The tracker learns of a block before the state does, so if this
+        // transaction used the nonce, the tracker already knows.
         Ok(self.ledger.next_nonce(lane)? > nonce && !self.tracker().is_executed(id))
     }
 

@@ -115,7 +115,8 @@ impl Mempool {
             }
 
             let unsigned = &passed.transaction.unsigned;
-            // If the nonce is used, this may be a copy of a transaction that executed long ago.
+            // Record the transaction as dropped only if its nonce is unused. Otherwise it may be a
+            // duplicate of a transaction that executed long ago.
             if self
                 .ledger
                 .next_nonce(&(unsigned.sender, unsigned.lane))

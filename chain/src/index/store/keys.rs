@@ -18,7 +18,8 @@ const SCHEDULED: u8 = b's';
 /// The key of the indexed block range.
 pub(super) const BLOCKS: &[u8] = b"C";
 
-/// The prefix of the accounts that have received an asset. These entries outlast their blocks.
+/// The key prefix of the accounts that have received an asset. These entries stay when their blocks
+/// expire from the index.
 pub(super) const RECIPIENTS: u8 = b'H';
 
 /// The key of the first block whose recipients are indexed. An index written by release 0.2.0 has

@@ -8,10 +8,12 @@ use super::keys::{ACCOUNTS, BLOCKS, position_from_key};
 use crate::index::feeds;
 use crate::index::feeds::{AFTER_SCHEDULED, Deltas};
 
-/// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
-/// finds no range under its own key rebuilds the index.
+/// The key prefix of the transactions by account in index format 2, which used the whole account
+/// id.
 const LEGACY_ACCOUNTS: u8 = b'a';
 
+/// The key of the indexed block range in index format 2. A release that finds no range under its
+/// own format's key rebuilds the index.
 const LEGACY_BLOCKS: &[u8] = b"b";
 
 /// Number of keys that are migrated in one write.

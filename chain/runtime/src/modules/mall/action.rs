@@ -162,7 +162,7 @@ pub enum Step {
     Accept,
     /// The merchant declines an order that it has not shipped.
     Reject { reason: String },
-    /// The buyer withdraws an order that is not accepted yet.
+    /// The buyer withdraws an order that the merchant has not accepted yet.
     Cancel,
     /// The merchant has shipped.
     Ship { tracking: String },

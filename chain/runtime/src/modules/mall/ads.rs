@@ -15,7 +15,8 @@ use crate::members::{self, Member};
 use crate::modules::prelude::*;
 use crate::wmall::{BIDS, in_wmall, listed_wmall, treasury};
 
-/// The auctions that are open or running, by the term of their target and their start.
+/// The advertising auctions that take bids or whose advertisements are showing, keyed by a hash of
+/// their target and their start time.
 pub(super) const AD_AUCTIONS: Table<Position, Auction> = Table::new(MALL_MODULE, "auctions");
 /// The positions of the auctions in which each merchant has a bid.
 const BIDDING: Table<Position, u128> = Table::new(MALL_MODULE, "bidding");
@@ -63,7 +64,8 @@ pub struct Auction {
 }
 
 impl Auction {
-    /// Returns the units of a bid that the module holds.
+    /// Returns how much of a bid's WMALL the mall still holds: all of it until the auction is
+    /// decided, and then only the winner's price, unless that went to the treasury.
     pub(super) fn held(&self, bid: &Bid) -> u64 {
         match (self.is_decided, self.is_income) {
             (false, _) => bid.units,

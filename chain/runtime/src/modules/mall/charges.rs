@@ -81,9 +81,11 @@ impl Charges {
             .saturating_add(self.delivery_fee)
     }
 
-    /// Returns the cumulative refund once goods worth `returned` have been returned. Returned goods
-    /// bear their share of the discount, and the delivery fee is refunded with the last of them.
-    /// The result does not depend on how the returns are split.
+    /// Returns the total refund due once goods priced at `returned` in all have come back.
+    ///
+    /// The refund is reduced by those goods' share of the coupon's discount. The delivery fee is
+    /// refunded only when all goods are back. The result does not depend on how the returns are
+    /// split.
     pub fn refund_for(&self, returned: u64) -> u64 {
         if returned >= self.goods {
             return self.total();
@@ -95,8 +97,9 @@ impl Charges {
         )
     }
 
-    /// Returns the discounted price of `units` of each line. Rounding is cumulative, so the parts
-    /// sum to the amount that the ledger moves.
+    /// Returns, for each order line, the price after the coupon of the quantity that `units`
+    /// selects. The running total is rounded instead of each line, so the results add up to exactly
+    /// the amount that the ledger pays.
     pub fn shares(&self, lines: &[Line], units: fn(&Line) -> u32) -> Vec<u64> {
         let discounted =
             |value| portion(self.goods.saturating_sub(self.discount), value, self.goods);

@@ -346,7 +346,8 @@ impl Action for Act {
         }
     }
 
-    /// A buyer must be able to dispute without a sponsor, which is often the shop.
+    /// Treats every step of an existing order as a follow-up, so that a buyer can send it without a
+    /// fee sponsor. The sponsor is often the shop, which could otherwise block a dispute.
     fn is_follow_up(&self) -> bool {
         matches!(self, Self::Update { .. })
     }
@@ -384,8 +385,10 @@ impl Action for Act {
         }
     }
 
-    /// The actions do not name their assets, so their units count as outgoing for every asset. A
-    /// stake depends on the state, so opening a shop counts as `u64::MAX`.
+    /// Returns the most that the action can take from the sender. The actions carry no asset ids,
+    /// so the same amount is returned whichever asset is asked about.
+    ///
+    /// Opening a shop gives `u64::MAX`, because the stake to pay cannot be known without the state.
     fn outgoing(&self, _: AssetId) -> u64 {
         match self {
             Self::Open(_) => u64::MAX,

@@ -35,7 +35,7 @@ pub(super) struct Escrow<'c, 'a, 'b> {
     pub(super) handling: OrderHandling,
 }
 
-/// Moves units between two of a stock's counts.
+/// Moves `units` items from one stock counter to another, such as from `available` to `reserved`.
 pub(super) fn move_units(from: &mut u64, to: &mut u64, units: u32) {
     *from = from.saturating_sub(units.into());
     *to = to.saturating_add(units.into());
@@ -80,8 +80,8 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         Ok(this)
     }
 
-    /// Returns the id under which the order counts towards limits: the buyer's pseudonym, or else
-    /// its account.
+    /// Returns the id under which the order counts towards the per-buyer limits on goods and
+    /// coupons: the buyer's pseudonym if it has one, or else its account.
     fn person(&self) -> AccountId {
         self.handling.pseudonym.unwrap_or(self.order.buyer)
     }
@@ -186,7 +186,8 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         self.enter(OrderState::Received, Some(deadline_ms), String::new());
     }
 
-    /// Changes the stock of each line for which `units` is not 0.
+    /// For each order line, applies `change` to the variant's stock with the quantity that `units`
+    /// selects. Lines for which that quantity is 0 are skipped.
     pub(super) fn move_stock(
         &mut self,
         units: fn(&Line) -> u32,
@@ -227,7 +228,8 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         pay(self.context, &escrow, &self.order.buyer, point, units)
     }
 
-    /// Stops counting some `units` of each line towards the buyer's limits.
+    /// Subtracts the quantity that `units` selects from what the buyer has bought of each limited
+    /// variant, so that the buyer can order that quantity again.
     pub(super) fn release_limits(&mut self, units: fn(&Line) -> u32) {
         for line in self
             .lines

@@ -13,7 +13,8 @@ use crate::modules::prelude::*;
 const INDEX: Table<Position, ()> = Table::new(MALL_MODULE, "index");
 /// The categories that have ever had a product, by term.
 pub(super) const CATEGORIES: Table<Position, Category> = Table::new(MALL_MODULE, "categories");
-/// The terms of the categories that have a product, largest first.
+/// An index of the non-empty categories, with the most products first. Each value is the hash of a
+/// category's name.
 pub(super) const BY_SIZE: Table<Position, u64> = Table::new(MALL_MODULE, "category-sizes");
 
 /// Maximum number of a product's words that are indexed.
@@ -31,7 +32,8 @@ pub struct Category {
     pub products: u32,
 }
 
-/// Returns the term that all products of a shop have, or without a shop the term that every product has.
+/// Returns the search index term under which all products of `merchant` are filed. For `None`,
+/// returns the term under which every product of the mall is filed.
 fn shop_term(merchant: Option<&AccountId>) -> u64 {
     term("shop", merchant.map_or(&[], |merchant| &merchant.0))
 }

@@ -1,7 +1,8 @@
 //! Decides which products a search matches. None of this is part of the state, so a release can change it.
 //!
-//! Chinese and Japanese have no spaces, so their terms are single characters and pairs of neighbours. A search needs all
-//! its characters, and one of any two pairs that overlap. 绿茶 therefore misses 绿色茶几, while 龙井茶 finds 龙井绿茶.
+//! Chinese and Japanese have no spaces, so their search terms are single characters and pairs of
+//! adjacent characters. A product matches if it has every character of the query, and at least one
+//! of each two overlapping pairs. 绿茶 therefore misses 绿色茶几, while 龙井茶 finds 龙井绿茶.
 
 use std::collections::BTreeSet;
 
@@ -52,7 +53,9 @@ impl SearchIndex for Reader<'_> {
     }
 }
 
-/// Folds case and width, and splits a text into runs of words with no separator between them.
+/// Normalises case and character width, splits the text at separators, and returns the words of
+/// each piece. A piece has several words if it contains Chinese or Japanese characters, which count
+/// as one word each.
 fn runs(text: &str) -> Vec<Vec<String>> {
     let folded = String::from_iter(text.nfkc().flat_map(char::to_lowercase));
     folded

@@ -83,8 +83,8 @@ fn authorize_stock_change(context: &Context<'_, '_>, merchant: &AccountId) -> Ou
 }
 
 fn place_once(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choices) -> Outcome {
-    // A retry gets new prices and seals the address again, so it only has to match the merchant and
-    // the lines.
+    // Compare duplicates by merchant and order lines only. A client that retries fetches new prices
+    // and encrypts the delivery address again, so the other fields can differ.
     let goods = Body {
         module: MALL_MODULE,
         payload: encode(&(purchase.merchant, &purchase.lines)),

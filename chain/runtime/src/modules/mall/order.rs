@@ -31,7 +31,8 @@ pub(super) const HANDLING: Table<Position, OrderHandling> = Table::new(MALL_MODU
 /// Details of an order that only the module needs.
 #[derive(Default, PartialEq, Encode, Decode)]
 pub(super) struct OrderHandling {
-    /// The id under which the order counts towards limits, if that is not the buyer's account.
+    /// The buyer's pseudonym, if the shop verifies buyers anonymously. Per-buyer limits then apply
+    /// to this id instead of the buyer's account.
     pub(super) pseudonym: Option<AccountId>,
     /// The referrer's own referrer, with its share of the commission in basis points.
     pub(super) second_level: Option<(AccountId, u16)>,
@@ -245,8 +246,11 @@ impl Order {
         Some(self.period_end_ms(line.return_days, latest.at_ms))
     }
 
-    /// Returns the end of a return period, if the order is `received` from `since_ms` on. Only time in that state
-    /// counts, so a merchant cannot use up the period by delaying a refund.
+    /// Returns when a return period of `days` ends, for an order that last entered the state
+    /// `Received` at `since_ms`.
+    ///
+    /// Only time spent in that state counts, so a merchant cannot use up the period by delaying a
+    /// refund.
     pub(super) fn period_end_ms(&self, days: u16, since_ms: u64) -> u64 {
         let pairs = self.history.iter().zip(self.history.iter().skip(1));
         let used_ms = pairs

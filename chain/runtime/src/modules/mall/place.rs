@@ -144,7 +144,8 @@ fn agreed_total(
     Err(context.reject(Error::TermsChanged.into(), reason))
 }
 
-/// Returns the referrer that the buyer is bound to, or else the one that the order names.
+/// Returns the account that earns the order's commission: the referrer whose invitation the buyer
+/// accepted, or else the one that the order names, if the shop's rules allow that.
 fn referrer_of(
     context: &Context<'_, '_>,
     purchase: &Purchase,

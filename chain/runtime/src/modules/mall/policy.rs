@@ -130,7 +130,9 @@ impl Policy {
             .collect()
     }
 
-    /// Returns the id under which the sender's orders count towards limits.
+    /// Returns the id to which per-buyer limits apply: the sender's account, or its pseudonym if
+    /// the shop verifies buyers anonymously. Fails if the sender lacks the credential that the shop
+    /// requires.
     pub(super) fn person(&self, context: &Context<'_, '_>) -> Outcome<AccountId> {
         let Some(Verification {
             purpose,

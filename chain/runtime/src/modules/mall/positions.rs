@@ -45,7 +45,8 @@ fn list_shop(listing: &mut PositionCollector<'_>, merchant: AccountId, point: As
         return Ok(());
     };
 
-    // The audit counts each order's payment once, for its buyer.
+    // An audit of all owners already counts each order's payment for its buyer, so list a shop's
+    // orders only when one owner is queried.
     let open = match listing.owner() {
         Some(_) => listing.scan(&OPEN, positions(member.id, 0))?,
         None => Vec::new(),

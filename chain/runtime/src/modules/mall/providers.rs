@@ -1,7 +1,9 @@
 //! The reports that data providers sell, on the sales of the shops that have opted in. Needs protocol 4.
 //!
-//! A period's sales are divided into cells of at least 20 buyers, and every level of detail sums whole cells. Subtracting
-//! one level from another therefore reveals no smaller group. The provider itself sees no orders.
+//! To protect buyers, a period's sales are grouped into *cells*: products, or sets of products,
+//! with at least 20 distinct buyers. Every report, whatever its level of detail, adds up whole
+//! cells. Subtracting one report from another therefore never isolates fewer buyers. The provider
+//! itself sees no orders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +31,8 @@ pub(super) const SHARING: Table<AccountId, AccountId> = Table::new(MALL_MODULE, 
 const EDITIONS: Table<Position, Edition> = Table::new(MALL_MODULE, "editions");
 /// The sales of each product, by edition and product id.
 const TALLIES: Table<Position, Turnover> = Table::new(MALL_MODULE, "tallies");
-/// The finest level that a member has bought, and what it has paid, by edition and member id.
+/// The most detailed level of a report that a member has bought, and the POINT that it has paid so
+/// far, by reporting period and member id.
 const LICENCES: Table<Position, (Detail, u64)> = Table::new(MALL_MODULE, "licences");
 
 /// Maximum number of products tallied separately in a period. Further products are summed under the
@@ -96,7 +99,8 @@ pub struct ProviderReport {
     pub bought: Option<Detail>,
 }
 
-/// The sales to at least 20 buyers, summed from parts that are rounded to two significant digits.
+/// One row of a data provider's report. For privacy, a row always covers at least 20 buyers, and
+/// its figures are sums of amounts that were rounded to two significant digits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ReportRow {
@@ -167,8 +171,9 @@ pub(super) fn share_sales(
     Ok(())
 }
 
-/// Schedules the tally of a closing order, if its shop shares its sales. The tally is a separate
-/// action, because a long order needs the work limit of a whole action.
+/// Schedules adding a closing order to its data provider's report, if the shop shares its sales.
+/// This runs as a separate scheduled action, because an order with many lines needs the whole
+/// execution budget of one action.
 pub(super) fn schedule_tally(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,

@@ -21,7 +21,7 @@ use super::trust::{self, CreditRating, ShopCustomer};
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 
-/// The number of lines after which a response with sales ends.
+/// A response to the `Sales` query takes no further orders once it contains this many order lines.
 const MAX_SALES_LINES: usize = 8192;
 
 /// An order with its lines.
@@ -162,7 +162,8 @@ pub enum Query {
         merchant: AccountId,
         after: Option<AccountId>,
     },
-    /// The last 256 changes since a time, newest first, of an account's 256 newest purchases and sales, and of its shop's
+    /// The latest 256 state changes of an account's orders since `since_ms`, newest first. Only
+    /// recent orders are searched: the account's 256 newest purchases and sales, and its shop's
     /// 4,096 newest open orders.
     Notices { account: AccountId, since_ms: u64 },
     /// Up to 256 active data providers that have set their prices.

@@ -26,7 +26,9 @@ impl Charges {
             return self.pending_refund(lines);
         }
 
-        // An earlier refund differed from the price of its goods. The goods that are left share the difference.
+        // An earlier refund was more or less than the price of the goods that it was for. Spread
+        // the unrefunded rest of the payment over the remaining goods, in proportion to their
+        // prices.
         let left = self.total().saturating_sub(refunded);
         let returning = value(lines, |line| line.returning);
         let kept = value(lines, Line::kept);

@@ -1,6 +1,7 @@
 //! Market reports: the sales of all shops by category, for merchants that have bought them.
 //!
-//! Only the totals of a finished period are served. Two readings of an open period would reveal the order between them.
+//! Totals are served only once their period has ended. Otherwise a merchant could read them twice,
+//! and learn a single order from the difference.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +16,15 @@ use crate::members::{Member, Role};
 use crate::modules::prelude::*;
 use crate::wmall::pay_income;
 
-/// The totals by the end of their period and the term of their category.
+/// The sales totals of each category in each period, keyed by the period's end and the hash of the
+/// category's name.
 const TOTALS: Table<Position, CategoryTotals> = Table::new(MALL_MODULE, "totals");
 /// The categories with at least [`MIN_GROUP`] buyers, at their positions in [`TOTALS`].
 const GROUPS: Table<Position, ()> = Table::new(MALL_MODULE, "groups");
 /// The buyers that count in an entry of [`TOTALS`].
 const COUNTED: Table<(u128, AccountId), ()> = Table::new(MALL_MODULE, "counted");
-/// The start and the end of each period that has a group, newest first.
+/// The start and end of each period in which at least one category has enough buyers to be
+/// reported, newest first.
 const PERIODS: Table<Position, (u64, u64)> = Table::new(MALL_MODULE, "periods");
 /// The reports that merchants have bought, by the end of their period.
 const OWNED: Table<(AccountId, u64), ()> = Table::new(MALL_MODULE, "owned-reports");

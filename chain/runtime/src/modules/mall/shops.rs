@@ -153,8 +153,9 @@ pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, unit
     pay_income(context, &pot, None, units)
 }
 
-/// Sets a shop's new address key. If the notice has no key, a shop that takes addresses is closed
-/// until its merchant reopens it.
+/// After a merchant's account key is replaced, sets the new key to which buyers encrypt their
+/// delivery addresses. If `notice` has no such key, a shop that takes addresses is closed until its
+/// merchant reopens it.
 pub(super) fn replace_key(context: &mut Context<'_, '_>, notice: &crate::keys::KeyReplaced) {
     let Ok(mut shop) = load(context, &notice.account) else {
         return;

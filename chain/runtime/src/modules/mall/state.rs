@@ -9,7 +9,8 @@ pub const SHOPS: Table<AccountId, Shop> = Table::new(MALL_MODULE, "shops");
 pub const PRODUCTS: Table<Position, Product> = Table::new(MALL_MODULE, "products");
 /// The variants, by merchant and SKU. A delisted variant stays, because open orders can change its stock.
 pub(super) const ITEMS: Table<(AccountId, String), Item> = Table::new(MALL_MODULE, "items");
-/// The reserved units of a variant that its last count did not find. Needs protocol 4.
+/// For each variant, how many items are reserved for orders but were not found by the last stock
+/// count. Needs protocol 4.
 const MISSING: Table<(AccountId, String), u64> = Table::new(MALL_MODULE, "missing");
 /// The id of each product, by merchant and code.
 pub(super) const CODES: Table<(AccountId, String), u32> = Table::new(MALL_MODULE, "codes");
@@ -169,8 +170,8 @@ impl Stock {
         }
     }
 
-    /// Writes off newly available units against the reserved units that the last count found
-    /// missing.
+    /// If the last stock count found fewer items than orders had reserved, makes up that shortage
+    /// from the items that have become available since.
     pub(super) fn cover_missing(
         &mut self,
         context: &mut Context<'_, '_>,
@@ -189,7 +190,8 @@ impl Stock {
     }
 }
 
-/// A variant, with copies of the product's details that an order needs, so that a long order reads small entries.
+/// A stored product variant. It copies the few details of its product that an order needs, so that
+/// an order with many lines does not have to read the larger product entries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Item {
     pub(super) product: u32,

@@ -167,7 +167,8 @@ impl Escrow<'_, '_, '_> {
             ));
         }
 
-        // The default outcome can wait behind other scheduled actions, but the deadline still holds.
+        // Reject a step after the deadline, even if the order's timeout has not run yet. The
+        // timeout can be queued behind other scheduled actions.
         if !is_paused
             && order
                 .deadline_ms
@@ -400,7 +401,8 @@ pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
     let mut escrow = Escrow::load(context, order, |_| Ok(()))?;
     match escrow.order.state {
         Placed | Accepted => escrow.abandon(OrderState::Expired, String::new())?,
-        // The arbiter must have time to rule after the freeze.
+        // A party's account is frozen. Extend the deadline, so that the arbiter has time to rule
+        // once the freeze ends.
         Disputed if escrow.is_paused() => escrow.extend_deadline(&ARBITRATION),
         Shipped | Received if escrow.is_paused() => return Err(Fault::Suspended.into()),
         Shipped => escrow.receive(),

@@ -16,7 +16,8 @@ use super::words::category_term;
 use super::{ads, shops};
 use crate::modules::prelude::*;
 
-/// Maximum number of reads of the index per response. Each yields about a page.
+/// Maximum number of lookups in the search index for one response. Each lookup yields about a page
+/// of candidates, of which those not for sale are skipped.
 const MAX_READS: usize = 40;
 /// Maximum number of categories in a response.
 const CATEGORIES_SHOWN: usize = 100;
@@ -259,7 +260,8 @@ impl Search {
             )
         });
         offers.truncate(PAGE_SIZE / 2);
-        // Paid places appear only on the first page, but their products are skipped on every page.
+        // Advertised products are shown only at the top of the first page. Remember their ids, to
+        // leave them out of the ordinary results on every page.
         let paid = Vec::from_iter(offers.iter().map(|offer| offer.product.id));
         offers.retain(|_| self.from.is_none());
 

@@ -8,7 +8,8 @@ use crate::modules::prelude::*;
 use crate::settlement::RECENT_SHORTFALLS;
 
 const CUSTOMERS: Table<Position, CustomerRecord> = Table::new(MALL_MODULE, "customers");
-/// The accounts and persons that may not order, by the shop's member id.
+/// The buyer accounts and pseudonyms that a shop has blocked from ordering, by the shop's member
+/// id.
 const BLOCKED: Table<(u32, AccountId), ()> = Table::new(MALL_MODULE, "blocked");
 pub(super) const BUYER_CONDUCT: Table<AccountId, Conduct> =
     Table::new(MALL_MODULE, "buyer-conduct");
@@ -108,7 +109,7 @@ pub(super) fn increment_conduct(
 #[derive(Encode, Decode)]
 struct CustomerRecord {
     account: AccountId,
-    /// The id under which the last order counted towards limits.
+    /// The pseudonym under which the buyer placed its last order, or its account if it used none.
     person: AccountId,
     orders: u64,
     /// The orders that are not pruned.

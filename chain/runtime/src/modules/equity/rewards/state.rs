@@ -6,7 +6,7 @@ use crate::wmall::{REWARDS, Request, treasury};
 
 /// The budgets per period.
 pub const BUDGET: Table<(), Budget> = Table::new(REWARDS_MODULE, "budget");
-/// The current period, from the listing on.
+/// The current reward period. It exists only once WMALL has been listed.
 pub const OPEN_PERIOD: Table<(), Period> = Table::new(REWARDS_MODULE, "open-period");
 /// The periods that have ended, by number.
 pub const PERIODS: Table<Position, Period> = Table::new(REWARDS_MODULE, "periods");
@@ -71,8 +71,11 @@ pub struct Earnings {
 }
 
 impl Earnings {
-    /// Converts the counted fees into a claimable reward. `ended` is the period of those fees, or
-    /// `None` while it is open.
+    /// Returns these earnings with the account's share of a period's trade reward added to
+    /// `claimable`. The share is in proportion to the account's fees.
+    ///
+    /// `ended` is the period in which those fees were paid. It is `None` while that period is still
+    /// open, and then nothing changes.
     pub(super) fn settled(self, ended: Option<Period>) -> Self {
         let Some(period) = ended else { return self };
         let reward = portion(period.trade_reward, self.fees, period.fees);
@@ -83,7 +86,8 @@ impl Earnings {
         }
     }
 
-    /// Applies `change` to an account's settled earnings, and stores them.
+    /// Loads an account's earnings, credits any reward from a period that has ended, applies
+    /// `change`, and stores the result.
     pub(super) fn update<T>(
         context: &mut Context<'_, '_>,
         account: &AccountId,

@@ -18,7 +18,8 @@ const KEPT_PERIODS: u32 = 12;
 
 /// The accounts that report on the store.
 pub const ATTESTORS: Table<(), Attestors> = Table::new(REWARDS_MODULE, "attestors");
-/// The payout account of each disk's key, and the time in its registration.
+/// Maps a disk's public key to the account that receives its rewards, and the time at which the
+/// disk signed that registration.
 pub const PAYOUTS: Table<PublicKey, (AccountId, u64)> = Table::new(REWARDS_MODULE, "payouts");
 /// The reports of the periods that are not paid yet, by period and attestor.
 pub(super) const REPORTS: Table<Position, (AccountId, Vec<NodeFigures>)> =
@@ -27,7 +28,8 @@ pub(super) const REPORTS: Table<Position, (AccountId, Vec<NodeFigures>)> =
 pub const NODE_REWARDS: Table<Position, Vec<NodeReward>> =
     Table::new(REWARDS_MODULE, "node-rewards");
 
-/// The weights of the redundancy classes.
+/// The parameters that weight a node's stored bytes in its reward score: for pools that survive no
+/// loss, one loss, and two or more losses.
 const WEIGHTS: [ModuleParameter; 3] = [UNPROTECTED, SINGLE, DOUBLE];
 
 /// The accounts that report on the store.
@@ -244,7 +246,8 @@ pub(super) fn pay_period(
     let threshold = usize::from(attestors.threshold.max(1));
     period.is_unattested = budget > 0 && reports.len() < threshold;
 
-    // Attestors must agree on the payout account too.
+    // Group the reported figures by node and payout account, so that reports confirm each other
+    // only if they lead to the same account.
     let weights = WEIGHTS.map(|weight| context.parameter(&weight));
     let mut claims = BTreeMap::<_, Vec<_>>::new();
     for figures in reports.into_values().flatten() {

@@ -5,7 +5,7 @@ use crate::gov::ATTENDANCE;
 use crate::modules::prelude::*;
 use crate::wmall::{LISTED, Request, VALIDATORS, listed_wmall};
 
-/// The units of the allocation that have been paid.
+/// How much of the validators' WMALL allocation has been paid out so far.
 const PAID: Table<(), u64> = Table::new(REWARDS_MODULE, "validators-paid");
 
 /// Pays all that is due, and returns the time of the next payment unless this was the last. If no validator took part,

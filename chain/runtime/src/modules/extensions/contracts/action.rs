@@ -228,7 +228,8 @@ impl Action for Act {
         }
     }
 
-    /// A contract can pay accounts that must not see each other.
+    /// Restricts deployments and calls to auditors, because one call can pay several accounts that
+    /// must not learn of each other.
     fn visibility(&self) -> Option<Visibility> {
         matches!(self, Self::Deploy { .. } | Self::Call { .. }).then_some(Visibility {
             audience: Audience::Auditors,

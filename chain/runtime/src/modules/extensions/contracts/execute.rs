@@ -62,7 +62,8 @@ fn with_work_limit<T>(
 ) -> Outcome<(T, u64)> {
     match context.prepaid(limit, run) {
         Some((result, work)) => Ok((result?, work)),
-        // This replaces the reason of the step that happened to reach the limit.
+        // The work limit was exceeded. Report that, and not the error of whichever step was running
+        // at the time.
         None => Err(context.reject(
             Error::OverLimit.into(),
             format!("the contract needs more than {limit} work"),
@@ -163,8 +164,10 @@ pub(super) fn call_work(limit: u64) -> u64 {
     }
 }
 
-/// Runs a call once per reference. The call pays for its limit even if it fails or is a retry,
-/// because the mempool has reserved that work. A retry can have the limit 0.
+/// Runs a contract call, unless a call with the same `reference` has already run.
+///
+/// The sender pays for the whole work `limit` even if the call fails or is a duplicate, because the
+/// mempool has reserved that work. A retry can set `limit` to 0.
 pub(super) fn call_once(
     context: &mut Context<'_, '_>,
     call: &Call,

@@ -36,7 +36,8 @@ struct ContractHost<'a, 'b, 'c> {
     outcome: Outcome<String>,
 }
 
-/// Pays from the sender's account. Bought points keep their cover.
+/// Pays `to` from the sender's account. If the payment is in bought points, their cover (the
+/// backing by the merchant's deposit) moves to the recipient too.
 pub(super) fn transfer(
     context: &mut Context<'_, '_>,
     to: AccountId,
@@ -250,7 +251,8 @@ pub(super) fn run(
         let has_returned = program.run(method, &mut host).result.is_ok();
         let output = host.outcome?;
         ensure(has_returned, Error::Trapped)?;
-        // Otherwise a payment in the wrong asset, or to the wrong method, would be lost.
+        // Fail if the contract never looked at the attached funds. Otherwise a payment in the wrong
+        // asset, or to the wrong method, would be lost.
         ensure(funds.is_none() || host.has_seen_funds, Error::UnwantedFunds).map(|()| output)
     })
 }

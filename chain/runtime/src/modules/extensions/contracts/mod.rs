@@ -112,7 +112,11 @@ impl Module for Contracts {
         }
     }
 
-    /// Only auditors get a proof of absence, because it can contain a slot of another contract or customer.
+    /// Returns who may read a contract's storage slot: the contract's owner, and any account named
+    /// in the slot's key.
+    ///
+    /// If the slot does not exist, only auditors get a proof, because a proof of absence can
+    /// contain a slot of another contract or customer.
     fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
         let Some(at) = SLOTS.position_of(key) else {
             return Ok(Vec::new());

@@ -126,7 +126,9 @@ pub(super) fn pay_out(
     pay(context, &from, &to, asset, units)?;
     move_cover(context, asset, from, Some(to), units)?;
 
-    // A refund also writes off a proportional part of what the contract has spent.
+    // If the contract has spent some of the payments, each refunded unit settles more than one paid
+    // unit. Scale the refund by `total / balance`, so that the payer bears its share of the
+    // shortfall.
     let settled = total
         .saturating_mul(units.into())
         .div_ceil(balance.max(1).into());
@@ -137,8 +139,9 @@ pub(super) fn pay_out(
     Ok(returnable(paid, balance, total))
 }
 
-/// Marks the accounts of a page of earlier contracts. They keep taking plain transfers, on which
-/// their owners' programs may rely.
+/// Registers the accounts of one batch of existing contracts, starting at id `from`, as module
+/// accounts. These accounts still accept plain transfers, because their owners' programs may rely
+/// on that.
 pub(super) fn migrate(context: &mut Context<'_, '_>, from: u32) -> Outcome {
     const BATCH: usize = 64;
 

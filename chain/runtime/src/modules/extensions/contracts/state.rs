@@ -3,7 +3,8 @@
 use super::error::Error;
 use crate::modules::prelude::*;
 
-/// Maximum work of a call. A transaction needs some more for itself.
+/// The highest work limit (metered execution cost) that a contract call may set. The enclosing
+/// transaction uses some work on top of this.
 pub const MAX_LIMIT: u64 = 2_000_000;
 
 /// The contracts, by id. Ids count up from 1.

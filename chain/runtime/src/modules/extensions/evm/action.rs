@@ -120,7 +120,8 @@ impl Action for Act {
         })
     }
 
-    /// The action does not name its asset, so its amount counts against every asset.
+    /// Returns the most that the action can take from the sender. The action carries no asset id,
+    /// so the same amount is returned whichever asset is asked about.
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Send { units, .. } | Self::Cover { units } = self {
             *units

@@ -13,10 +13,12 @@ use crate::modules::prelude::*;
 use crate::wmall::listed_wmall;
 
 const SIGNATURE_BYTES: usize = 65;
-/// Maximum ratio of the daily limit to the minimum. It bounds the open transfers.
+/// The daily limit may be at most this many times the minimum transfer amount. That bounds the
+/// number of transfers that can be open.
 const MAX_TRANSFERS_PER_DAY: u64 = 10_000;
 
-/// Whether anyone could still make the token accept the next committee.
+/// Whether a quorum of both the current and the next committee has signed the handover, and its
+/// deadline has not passed. Anyone could then still relay those signatures to the token contract.
 fn is_handing_over(context: &Context<'_, '_>, bridge: &Bridge) -> bool {
     let votes = context.get(&VOTES, &Matter::Handover).unwrap_or_default();
     let has_signed = |mandate: &Mandate| {
@@ -86,7 +88,8 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
         "the daily limit is 1 to 10,000 times the minimum, which is at least 1 unit",
     )?;
 
-    // An account has one vote in a handover, so it cannot sign with an old and a new key.
+    // A signer must keep or change its account and its EVM address together. An account has only
+    // one vote in a handover, so it could not sign with both an old and a new EVM key.
     let is_consistent = |old: &Signatory| {
         signers
             .iter()

@@ -65,7 +65,8 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
         let is_active = state
             .get(&MEMBERS, &vault.gateway)?
             .is_some_and(|member| member.status == Status::Active);
-        // An inactive gateway's vault still takes deposits.
+        // An inactive gateway's vault still takes deposits, so keep checking the gateway's health
+        // for as long as it sends reports.
         let is_running = state
             .get(&REPORTS, &vault.gateway)?
             .is_some_and(|(at_ms, _)| age(at_ms) <= 3 * REPORT_EVERY_MS);

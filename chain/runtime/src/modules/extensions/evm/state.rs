@@ -103,7 +103,8 @@ pub struct Bridge {
     /// The sum of the open transfers.
     #[serde(with = "Decimal")]
     pub pending: u64,
-    /// The sum of all confirmed mints, and of those that were covered later.
+    /// The sum of all confirmed mints, plus the WMALL donated with `Cover` to back tokens that were
+    /// minted without a transfer.
     #[serde(with = "Decimal")]
     pub minted: u64,
     /// The sum of all releases.
@@ -207,7 +208,9 @@ pub struct Burn {
     pub released: u64,
 }
 
-/// A signer's statement. Facts are from a finalized EVM block. The token verifies the signatures, and the ledger does not.
+/// A bridge signer's statement: either a fact that it saw in a finalized EVM block, or a signature
+/// for the token contract. Only that contract verifies these signatures; the ledger just stores
+/// them.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "EvmAttestation")]
@@ -242,7 +245,8 @@ pub enum Attestation {
     },
     /// The token has accepted the next committee.
     Installed { token: Token, mandate: Mandate },
-    /// Agrees to end this pause of the ledger's side, with the signature that ends the token's pause.
+    /// A vote to end pause number `pause` of the ledger's side of the bridge. It carries the
+    /// signature that unpauses the token contract.
     Resume {
         pause: u64,
         #[serde(with = "Base64")]

@@ -149,7 +149,8 @@ pub(super) fn cover(context: &mut Context<'_, '_>, bridge: &mut Bridge, units: u
     pay(context, &sender, &locked, listed_wmall(context)?, units)
 }
 
-/// Records a burn. If no account can have the recipient's id, the WMALL stays locked.
+/// Records a token burn that the committee has confirmed, and queues its WMALL for release. If the
+/// recipient is not a valid account id, the WMALL stays locked.
 pub(super) fn confirm_burn(
     context: &mut Context<'_, '_>,
     bridge: &mut Bridge,
@@ -168,7 +169,8 @@ pub(super) fn confirm_burn(
     }
 }
 
-/// Pays the waiting burns in order, up to the daily limit. It never pays from open transfers, which may be refunded.
+/// Releases WMALL to the recipients of confirmed burns, in order and up to the daily limit. The
+/// WMALL locked by open transfers is never used, because those transfers may still be refunded.
 fn release_burns(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
     let Some(limit) = bridge.open_mandate().map(|mandate| mandate.daily_limit) else {
         return Ok(());

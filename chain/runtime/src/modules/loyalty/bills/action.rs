@@ -83,7 +83,8 @@ impl Action for Act {
         vec![bill.merchant]
     }
 
-    /// The action does not name its assets, so its largest amount counts against every asset.
+    /// Returns the most that the action can take from the sender. The action carries no asset ids,
+    /// so its largest amount is returned whichever asset is asked about.
     fn outgoing(&self, _: AssetId) -> u64 {
         let Self::Pay { bill, convert, .. } = self;
         convert

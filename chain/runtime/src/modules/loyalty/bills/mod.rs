@@ -91,7 +91,8 @@ impl Module for Bills {
         Ok(())
     }
 
-    /// Only auditors get a proof of absence, because it can contain another bill's payment.
+    /// Lets the merchant and the payer read a bill's payment. If the bill is unpaid, only auditors
+    /// get a proof, because a proof of absence can contain another bill's payment.
     fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
         let value = if PAYMENTS.contains(key) {
             state.0.get(key)?

@@ -96,7 +96,9 @@ pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund
 
     let before = context.get(&REFUNDED, bill).unwrap_or(0);
     if before == 0 {
-        // A till refunds a payment by an award with this reference. Whichever refund comes first excludes the other.
+        // A till can also refund a payment, by awarding points under the reference below. Check
+        // that the reference is unused and then use it up, so that the bill is not refunded both
+        // ways.
         let credit = (bill.merchant, format!("credit:{}", payment.transaction));
         require(
             context,

@@ -186,7 +186,8 @@ impl Action for Act {
         }
     }
 
-    /// The actions do not name their assets, so their amounts count against every asset.
+    /// Returns the most that the action can take from the sender. The actions carry no asset ids,
+    /// so the same amount is returned whichever asset is asked about.
     fn outgoing(&self, _: AssetId) -> u64 {
         match *self {
             Self::Sell { units, .. }

@@ -25,7 +25,8 @@ pub(crate) struct Proceeds {
 }
 
 impl Proceeds {
-    /// Like [`within_limit`], but names a refund as the cause.
+    /// Like [`within_limit`], fails with a slippage error unless `holds`. If the proceeds were only
+    /// a refund of the purchase price, the error says so.
     pub(crate) fn within_limit(self, context: &mut Context<'_, '_>, holds: bool) -> Outcome {
         if self.is_refund && !holds {
             let reason = format!(
@@ -39,9 +40,11 @@ impl Proceeds {
 }
 
 impl Market {
-    /// Returns the market of a merchant's points. Set `needs_standing` for a trade that adds
-    /// exposure to the merchant. A merchant that has lost its standing cannot post rates, so its
-    /// last rate does not go stale.
+    /// Loads the prices at which a merchant's points trade, and fails if the rate has expired.
+    ///
+    /// Set `needs_standing` for a trade that adds exposure to the merchant: the merchant must then
+    /// be in good standing. A merchant that is not in good standing cannot post rates, so its last
+    /// rate stays usable after it expires.
     pub(crate) fn open(
         context: &Context<'_, '_>,
         merchant: &AccountId,

@@ -9,8 +9,8 @@ use crate::points::{PROGRAMS, Program};
 pub(crate) struct Market {
     pub(crate) program: Program,
     price: u64,
-    /// The higher of `price` and any pending price. Otherwise anyone could buy before a rise, and
-    /// sell after it.
+    /// The price for buyers: the higher of `price` and any announced price that is not yet in
+    /// force. Otherwise anyone could buy before an announced rise, and sell after it.
     purchase_price: u64,
     /// The merchant's fee and the consumer's spread. At least one of them is 0.
     pub(super) fee_bps: u64,

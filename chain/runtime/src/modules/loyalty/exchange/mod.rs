@@ -40,8 +40,8 @@ impl Module for Exchange {
     type Section = NoSection;
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        // A retry gets a new quote, so the limit is left out of the content that a retry must
-        // match.
+        // Clear the price limit before encoding the body that duplicates are compared by. A client
+        // that retries gets a new quote, so its limit may differ.
         let limit = match &mut act {
             Act::Sell { limit, .. } | Act::Buy { limit, .. } | Act::Convert { limit, .. } => {
                 std::mem::take(limit)

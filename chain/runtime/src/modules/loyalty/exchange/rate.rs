@@ -9,7 +9,8 @@ pub const RATES: Table<AccountId, Rate> = Table::new(EXCHANGE_MODULE, "rates");
 /// The latest cuts of each merchant's rate. Needs protocol 5.
 pub(super) const CUTS: Table<AccountId, RateCut> = Table::new(EXCHANGE_MODULE, "cuts");
 
-/// A series of cuts, each within `exchange.cut_notice_s` of the one before.
+/// A series of reductions of a merchant's rate, each made within `exchange.cut_notice_s` of the
+/// previous one.
 #[derive(Encode, Decode)]
 pub(super) struct RateCut {
     /// The highest price from which the rate was cut.

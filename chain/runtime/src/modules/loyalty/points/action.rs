@@ -53,8 +53,8 @@ pub enum Act {
         fingerprint: [u8; 32],
         moves: Vec<(MemberId, MemberId)>,
     },
-    /// A customer takes over the sale that awarded `units` to a voucher: an account whose key is printed on a receipt.
-    /// That key signs too.
+    /// A customer collects the `units` of points that a sale awarded to a voucher. A voucher is an
+    /// account whose key is printed on the receipt, and that key must also sign the transaction.
     Claim {
         merchant: AccountId,
         sale: String,
@@ -234,7 +234,8 @@ impl Action for Act {
         }
     }
 
-    /// The actions do not name their asset, so their units count as outgoing for every asset.
+    /// Returns the most that the action can take from the sender. The actions carry no asset id, so
+    /// the same amount is returned whichever asset is asked about.
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Redeem { units, .. } | Self::Return { units, .. } = self {
             *units

@@ -15,7 +15,8 @@ use crate::settlement::check_standing;
 /// Maximum number of entries in one action.
 pub const MAX_ENTRIES: usize = 256;
 
-/// Issues points. The ledger requires the module to have named its issuing account.
+/// Issues `units` of points to `to`. It calls `Context::pot` first, because the ledger lets a
+/// module issue only after the module has named its issuing account.
 pub(super) fn issue(
     context: &mut Context<'_, '_>,
     to: &AccountId,
@@ -52,7 +53,8 @@ fn award(
     issue(context, &to, asset, rest)
 }
 
-/// Burns up to `units` under a member number, and returns how many were missing.
+/// Burns up to `units` of the points on a customer's card. Returns the shortfall if the card has
+/// too few.
 fn burn_held(
     context: &mut Context<'_, '_>,
     card: &mut Card,
@@ -97,7 +99,8 @@ pub(super) fn reverse(
     Ok(())
 }
 
-/// Marks units of a sale as reversed, and returns its customer and their number.
+/// Marks `units` of a sale's awarded points as reversed, or all that remain if `None`. Returns the
+/// sale's customer and the amount reversed.
 fn take_from_sale(
     context: &mut Context<'_, '_>,
     key: &(AccountId, String),
@@ -211,8 +214,10 @@ pub(super) fn apply(
     Ok((customer, units))
 }
 
-/// Whether a merchant can take points back. One that has left could take all that it owes, but must be
-/// able to undo a thief's awards during a freeze.
+/// Whether a merchant may take awarded points back from customers.
+///
+/// A revoked merchant may not, because it could cancel all the points that it owes. The exception
+/// is a frozen merchant, which must be able to undo awards made with a stolen key.
 pub(super) fn may_take_back(context: &Context<'_, '_>, merchant: &members::Member) -> bool {
     !context.is_active(Rule::SettleBeforeLeaving)
         || merchant.status != members::Status::Revoked
@@ -301,7 +306,8 @@ pub(super) fn record(
     members::charge_daily_limit(context, merchant, moved)
 }
 
-/// Whether a change is the one that was recorded first, for a member number under another secret.
+/// Whether `change` is a retry of the entry `first`, differing only in that the same member number
+/// was hashed with another of the merchant's secrets.
 fn repeats(context: &Context<'_, '_>, asset: AssetId, change: &Change, first: &Recorded) -> bool {
     let mut change = change.clone();
     let (Change::Award {

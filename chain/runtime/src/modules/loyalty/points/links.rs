@@ -35,7 +35,8 @@ pub(super) fn offer(
         },
     )?;
 
-    // The offer hands over the balance, which therefore counts against a till's limit.
+    // The wallet that accepts the link receives the card's balance, so that balance counts against
+    // the till's daily limit.
     members::charge_daily_limit(context, merchant, balance)
 }
 
@@ -109,7 +110,8 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     Ok(())
 }
 
-/// Moves points from the sender back to its member number. Bought points keep their cover.
+/// Moves points from the sender's wallet back to the card of its linked member number. Points that
+/// the sender bought stay backed by the merchant's deposit.
 pub(super) fn return_to_card(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,

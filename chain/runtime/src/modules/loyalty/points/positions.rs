@@ -10,7 +10,8 @@ impl Positions for Points {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(CUSTODY, "the member numbers")];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
-        // Most member numbers have no account, so the module's invariant audits them instead.
+        // List nothing in an audit of all owners. Most loyalty member numbers are linked to no
+        // account, so `broken_invariant` checks their balances instead.
         let Some(owner) = listing.owner() else {
             return Ok(());
         };

@@ -59,7 +59,7 @@ pub(crate) fn program(context: &Context<'_, '_>, merchant: &AccountId) -> Outcom
         .ok_or(Error::NoPoints.into())
 }
 
-/// The keyed hash of a number in a merchant's own system.
+/// A customer's membership number in a merchant's own system, hashed with the merchant's secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct MemberId(#[serde(with = "Hexadecimal")] pub [u8; 16]);
@@ -105,7 +105,8 @@ pub struct Card {
     pub debt: u64,
     /// The linked wallet.
     pub account: Option<AccountId>,
-    /// The net units that have reached that wallet through the number, and that a reversal may take back.
+    /// The net points that have moved from this card to the linked wallet. A reversal may take at
+    /// most this much from the wallet.
     #[serde(with = "Decimal")]
     pub forwarded: u64,
     /// The wallet that may accept a link.
@@ -273,15 +274,19 @@ pub(crate) const TOTALS: Table<AccountId, ProgramTotals> = Table::new(POINTS_MOD
 pub(super) const PENDING: Table<(AccountId, String), u64> = Table::new(POINTS_MODULE, "pending");
 /// The pending units of each customer, at the position of its card.
 pub const PENDING_UNITS: Table<Position, u64> = Table::new(POINTS_MODULE, "pending-units");
-/// The id that a member number has under the next secret.
+/// Maps a member number's old id to its new id, after the merchant has replaced the secret with
+/// which it hashes member numbers.
 pub(super) const MOVED: Table<(AssetId, MemberId), MemberId> = Table::new(POINTS_MODULE, "moved");
-/// The fingerprint of the secret under which a card has moved to this id. Needs protocol 5.
+/// For each member id to which a card was moved, the fingerprint of the merchant's secret at that
+/// move. It keeps a card from moving twice under one secret. Needs protocol 5.
 pub(super) const MOVED_UNDER: Table<(AssetId, MemberId), [u8; 32]> =
     Table::new(POINTS_MODULE, "moved-under");
-/// When each merchant last replaced its secret: the number of the chain's predecessors, and the height. Needs protocol 5.
+/// When each merchant last replaced its member secret, as `(predecessor count, block height)`. The
+/// count tells which chain the height belongs to. Needs protocol 5.
 pub(super) const ROTATIONS: Table<AccountId, (u64, u64)> = Table::new(POINTS_MODULE, "rotations");
 
-/// Returns the number of the chain's predecessors. Heights start again after each.
+/// Returns how many earlier chains this chain has succeeded. Block heights restart on each
+/// successor chain.
 pub(super) fn predecessor_count(state: &impl StateSource) -> Read<u64> {
     let all = state.entry(&wmall_ledger::PREDECESSORS, &())?;
     Ok(all.map_or(0, |all| all.len() as u64))

@@ -232,8 +232,11 @@ impl Action for Act {
         }
     }
 
-    /// The actions do not name their assets, so their units count as outgoing for every asset. A
-    /// withdrawal's fee is at most a tenth of its amount.
+    /// Returns the most that the action can take from the sender. The actions carry no asset ids,
+    /// so the same amount is returned whichever asset is asked about.
+    ///
+    /// For a withdrawal this includes the highest possible fee, which is 10% of the amount
+    /// withdrawn.
     fn outgoing(&self, _: AssetId) -> u64 {
         match *self {
             Self::Withdraw { units, .. } => units.saturating_add(units.div_ceil(10)),

@@ -12,8 +12,9 @@ use crate::settlement::{self, DEPOSITS};
 
 /// Maximum number of merchants whose points are in the basket.
 pub const MAX_LISTINGS: usize = 64;
-/// The points that liquidations have sold, and the POINT that they took from the deposit. This
-/// keeps a repeated liquidation from getting a second share.
+/// For each points asset: the points that liquidations have sold so far, and the POINT that they
+/// took from the merchant's deposit. This keeps a repeated liquidation from taking the basket's
+/// share of the deposit twice.
 const LIQUIDATED: Table<AssetId, (u64, u64)> = Table::new(RESERVE_MODULE, "liquidated");
 
 /// A listing with the value of its points.
@@ -183,7 +184,8 @@ pub(super) fn redeem(
         .checked_sub(units)
         .ok_or(Error::TooFewInBasket)?;
 
-    // Burning more than was minted here would leave attested money without its POINT.
+    // Burn at most the POINT that was minted against this listing, and pay the rest as a fee.
+    // Burning more would make the supply of POINT smaller than its recorded backing.
     let burnt = cost.min(listing.minted);
     listing.minted = listing.minted.saturating_sub(burnt);
 
@@ -198,8 +200,11 @@ pub(super) fn redeem(
     settlement::add_cover(context, *merchant, units, burnt).map(|()| cost)
 }
 
-/// Returns what the merchant's deposit can pay for a listing, at most its value at the rate. If the merchant is not in
-/// good standing, all its holders are expected to sell, so the basket counts only its share until the claim period ends.
+/// Returns how much POINT the merchant's deposit can pay for the basket's holding of its points, up
+/// to their value at the posted rate.
+///
+/// If the merchant is not in good standing, all holders of its points are expected to sell. Until
+/// the period for their claims ends, the basket then counts only its pro rata share of the deposit.
 fn covered_value(
     state: &impl StateSource,
     market: &Market,

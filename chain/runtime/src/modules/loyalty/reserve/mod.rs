@@ -29,7 +29,8 @@ use crate::modules::prelude::*;
 use crate::payments::{REFERENCE_RULE, once_per_reference};
 use crate::point::POINT;
 
-/// The scheduled action of the upgrade to protocol 4. No withdrawal has these ids.
+/// The payload of the scheduled action that migrates to protocol 4. All other payloads are the
+/// `(gateway, id)` of a withdrawal, which is never `(0, 0)`.
 const MIGRATION: (u32, u64) = (0, 0);
 
 pub(crate) struct Reserve;
@@ -53,7 +54,8 @@ impl Module for Reserve {
     type Section = NoSection;
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        // A retry gets a new quote, so leave the limit out of the content that a retry must match.
+        // Clear the price limit before encoding the body that duplicates are compared by. A client
+        // that retries gets a new quote, so its limit may differ.
         let limit = match &mut act {
             Act::Mint { limit, .. } | Act::Redeem { limit, .. } => std::mem::take(limit),
             _ => 0,
@@ -193,7 +195,8 @@ impl Module for Reserve {
         Ok(None)
     }
 
-    /// A gateway gets no proof of absence, because that can contain another gateway's withdrawal.
+    /// Lets a gateway read its own withdrawals and payouts, if the entry exists. It gets no proof
+    /// of absence, because such a proof can contain another gateway's withdrawal.
     fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
         let Some(at) = WITHDRAWALS.position_of(key).or(PAYOUTS.position_of(key)) else {
             return Ok(Vec::new());

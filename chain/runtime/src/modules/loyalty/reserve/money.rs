@@ -19,14 +19,17 @@ const ATTESTATIONS: Table<(AccountId, String), (AccountId, u64, u64)> =
     Table::new(RESERVE_MODULE, "attestations");
 /// The gateway to which a revoked gateway's money last moved.
 const HEIRS: Table<AccountId, AccountId> = Table::new(RESERVE_MODULE, "heirs");
-/// Maximum number of `HEIRS` entries that a correction follows.
+/// When the council corrects an attestation, it follows the money from a revoked gateway through at
+/// most this many successor gateways.
 const MAX_MOVES: usize = 8;
-/// The POINT that holders burnt before protocol 4. Its backing remains.
+/// The POINT that holders burnt before protocol 4. The money and points that backed it are still on
+/// the books, so the supply invariant adds this amount.
 pub(super) const BURNT: Table<(), u64> = Table::new(RESERVE_MODULE, "burnt");
 /// The withdrawals that each gateway has paid, so that a retry can tell them from expired ones. Needs protocol 4.
 pub(super) const PAID: Table<(u32, u64), ()> = Table::new(RESERVE_MODULE, "paid");
-/// The withdrawals that each gateway has paid, in order. They are the queue of a gateway that burns before it sends the
-/// money; see [`payout_position`]. Needs protocol 4.
+/// The withdrawals that each gateway has recorded as paid, in order; see [`payout_position`]. A
+/// gateway that burns the POINT first reads this table as its queue of money to send. Needs
+/// protocol 4.
 pub const PAYOUTS: Table<Position, Withdrawal> = Table::new(RESERVE_MODULE, "payouts");
 /// The number of each gateway's payouts, by member id.
 pub const PAYOUT_COUNTS: Table<u32, u64> = Table::new(RESERVE_MODULE, "payout-counts");
@@ -77,7 +80,8 @@ pub struct Withdrawal {
     pub until_ms: u64,
 }
 
-/// Issues POINT. The ledger requires the module to have named its issuing account.
+/// Issues `units` of POINT to `to`. It calls `Context::pot` first, because the ledger lets a module
+/// issue only after the module has named its issuing account.
 pub(super) fn mint(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
     context.pot(ISSUER);
     Ok(context.issue(to, point(context)?, units)?)

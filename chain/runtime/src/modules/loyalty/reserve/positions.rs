@@ -19,7 +19,8 @@ impl Positions for Reserve {
         let state = listing.state;
 
         for (at, withdrawal) in listing.scan_all(&WITHDRAWALS)? {
-            // The ledger returns an expired hold just before its withdrawal is removed.
+            // The hold may be gone: at the deadline, the ledger releases the held funds just before
+            // the withdrawal is removed.
             let hold = state.get(&HOLDS, &Position(withdrawal.id.into()))?;
             let Some((hold, gateway)) = hold.zip(state.get(&GATEWAYS, &group_of(at))?) else {
                 continue;

@@ -106,7 +106,8 @@ impl Action for Act {
         vec![merchant]
     }
 
-    /// The action does not name its asset, so its units count as outgoing for every asset.
+    /// Returns the most that the action can take from the sender. The action carries no asset id,
+    /// so the same amount is returned whichever asset is asked about.
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Deposit { units, .. } = self {
             *units

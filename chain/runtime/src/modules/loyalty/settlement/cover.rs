@@ -1,11 +1,15 @@
-//! The calls with which other modules report what happens to bought points.
+//! The calls with which other modules tell settlement that bought points were moved or spent.
+//!
+//! A merchant's deposit must keep enough POINT to buy back the points that customers paid for. That
+//! amount is the points' *cover*, and it is tracked per holder.
 
 use super::execute::Request;
 use super::liability::{BOUGHT, ESCROWS, Escrow, Lot};
 use crate::modules::prelude::*;
 use crate::points::MERCHANTS;
 
-/// Maximum number of escrows recorded per account and merchant. The largest are kept.
+/// Maximum number of holds and scheduled transfers that are tracked for one account's points of one
+/// merchant. Beyond it, those with the smallest amounts are forgotten.
 const MAX_ESCROWS: usize = 16;
 
 /// Returns the merchant of an asset, if `owner` has bought points of it.
@@ -105,7 +109,9 @@ pub(crate) fn release_cover(
     )
 }
 
-/// Reports that `from` has transferred or burnt units of an asset, in case they are bought points.
+/// Reports that `from` has transferred an asset to `to`, or burnt it if `to` is `None`. If these
+/// are points that `from` bought, their cover (the POINT reserved for them in the merchant's
+/// deposit) moves to `to`, or is released.
 pub(crate) fn move_cover(
     context: &mut Context<'_, '_>,
     asset: AssetId,
@@ -148,7 +154,9 @@ pub(crate) fn add_cover(
     )
 }
 
-/// Releases the cover of points that a till has burnt. Awarded points count as burnt before bought points.
+/// After a till has burnt points of `from`, stops reserving the merchant's deposit for bought
+/// points that `from` no longer owns. Awarded points count as burnt before bought points.
+///
 /// `left` returns the points that remain in the account and on its cards.
 pub(crate) fn trim_cover(
     context: &mut Context<'_, '_>,

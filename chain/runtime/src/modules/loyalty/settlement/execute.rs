@@ -49,7 +49,8 @@ pub(super) enum Request {
     },
 }
 
-/// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`](super::POSTERS).
+/// Moves POINT between the sender and a merchant's deposit, and adds the movement to the merchant's
+/// open statement. The calling module must be in [`POSTERS`](super::POSTERS).
 pub(crate) fn post(context: &mut Context<'_, '_>, posting: Posting) -> Outcome {
     call(context, SETTLEMENT_MODULE, &Request::Post(posting))
 }

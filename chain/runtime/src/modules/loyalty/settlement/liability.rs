@@ -1,7 +1,9 @@
-//! What a merchant owes for its outstanding points, and how much of that its deposit must cover. Needs protocol 4.
+//! What a merchant owes for its outstanding points, and the *cover*: the part of that debt that its
+//! deposit must hold in POINT. Needs protocol 4.
 //!
-//! Bought points are covered in full, at least with what was paid for them. Other sales cannot use that part of the
-//! deposit. The cover belongs to the buyer, and follows transfers, swaps and captured holds.
+//! For points that a customer bought, the deposit must hold their full value, and at least the
+//! price paid. Sellers of other points cannot draw on that part of the deposit. The cover belongs
+//! to the buyer, and passes to the recipient of a transfer, a swap or a captured hold.
 
 use super::error::Error;
 use super::parameters::{CLAIM, COVER};
@@ -22,7 +24,8 @@ pub(super) const BOUGHT: Table<(AccountId, AccountId), Lot> =
 /// The points that an account in [`BOUGHT`] has in holds and scheduled transfers.
 pub(super) const ESCROWS: Table<(AccountId, AccountId), Vec<Escrow>> =
     Table::new(SETTLEMENT_MODULE, "escrows");
-/// How many statements from before protocol 4 count towards `inherited`.
+/// How many closed statements are summed to estimate the POINT that customers paid for points
+/// before protocol 4 (`LiabilityBook::inherited`).
 const INHERITED_PERIODS: u32 = 36;
 
 /// A hold or a scheduled transfer.
@@ -188,7 +191,8 @@ fn claim_until_ms(state: &impl StateSource, merchant: &AccountId) -> Read<Option
     ))
 }
 
-/// Whether the merchant's claim period has ended, after which its deposit covers only the basket.
+/// Whether the merchant has left, and the period in which holders can still sell their points back
+/// has ended. From then on, its deposit has to back only the points in the reserve's basket.
 pub(crate) fn has_wound_down(
     state: &impl StateSource,
     merchant: &AccountId,
@@ -309,7 +313,8 @@ pub(super) fn cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64
     })
 }
 
-/// Returns the part of a deposit that only the buyers of points can sell against.
+/// Returns the POINT in a merchant's deposit that is set aside for buying back points that
+/// customers paid for: their purchase price plus the merchant's fee.
 fn reserved(state: &impl StateSource, market: &Market) -> Read<u64> {
     let covered = state
         .entry(&BOOKS, &market.program.merchant)?
@@ -359,8 +364,9 @@ pub(crate) fn fallback_refund(
     Ok((gain > 0 && gain > unreserved(context, market, context.time.0)?).then_some(paid))
 }
 
-/// Covers points that the sender has bought from the basket. The deposit received nothing for them, so their cover is
-/// limited to its unreserved part.
+/// Reserves part of the merchant's deposit for points that the sender has bought from the reserve's
+/// basket. The payment did not go into the deposit, so at most the deposit's still unreserved part
+/// is set aside.
 pub(super) fn cover_basket_purchase(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -376,8 +382,11 @@ pub(super) fn cover_basket_purchase(
     change_bought(context, merchant, context.sender, lot, u64::saturating_add)
 }
 
-/// Fails if a sale has used money that is reserved for other buyers or, after the claim period, for the basket.
-/// `is_covered` means that the seller's own cover paid for the whole sale.
+/// Fails if a sale of points has left the deposit's `balance` below the amount reserved for other
+/// buyers or, after the claim period, for the basket.
+///
+/// `is_covered` means that the POINT reserved for the seller's own purchases paid for the whole
+/// sale.
 fn check_reserved_funds(
     context: &Context<'_, '_>,
     merchant: &AccountId,
@@ -503,7 +512,8 @@ pub(super) fn count_trade(
     Ok(())
 }
 
-/// Stores the liability of a statement that closes, and returns its cover.
+/// Stores the merchant's liability for the period that is closing, and resets the counters for the
+/// next period. Returns the POINT that the deposit must hold for the outstanding points.
 pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u32) -> Outcome<u64> {
     if !context.is_active(Rule::Cover) {
         return Ok(0);

@@ -40,7 +40,8 @@ use crate::modules::prelude::*;
 use crate::payments::once_per_reference;
 use crate::point::POINT;
 
-/// The modules that may post lines.
+/// The modules that may move POINT into or out of a merchant's deposit, which adds a line to its
+/// statement.
 const POSTERS: &[u16] = &[EXCHANGE_MODULE, RESERVE_MODULE, MALL_MODULE, BILLS_MODULE];
 
 pub(crate) struct Settlement;

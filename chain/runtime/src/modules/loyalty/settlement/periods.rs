@@ -14,7 +14,8 @@ use crate::wmall::pay_income;
 
 pub(super) const NAME: &str = "settlement";
 
-/// The highest volume that counts for a period, as a multiple of the requirement.
+/// Caps a period's volume of sold points at this multiple of the current required deposit, when
+/// that volume is used to compute the next required deposit.
 const MAX_TURNOVER: u64 = 4;
 
 /// A scheduled action.
@@ -140,7 +141,8 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     deposit.open = begin(context, merchant, Some(&period));
 
     let [_, older, old] = deposit.volumes;
-    // Trading back and forth is almost free, so the volume that counts is capped.
+    // The required deposit follows the volume of points sold. Anyone could inflate that volume
+    // almost for free by trading back and forth, so it is capped.
     let cap = if deposit.required == 0 {
         u64::MAX
     } else {
@@ -154,7 +156,8 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     let mean =
         u64::try_from(sum(deposit.volumes.map(|volume| volume.0)).div_ceil(3)).unwrap_or(u64::MAX);
 
-    // A revoked merchant gets its whole deposit back once its points are no longer sold.
+    // A revoked merchant has no minimum deposit, so it can withdraw everything once customers stop
+    // selling its points back.
     let floor = if merchant.status == Status::Revoked {
         0
     } else {

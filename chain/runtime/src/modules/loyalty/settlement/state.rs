@@ -42,7 +42,8 @@ pub enum LineKind {
     Payout,
     /// An arbiter refunded the fee of an earlier statement.
     Refund,
-    /// Buyers paid for orders that have closed. This and the following kinds sum to zero.
+    /// Buyers paid for orders that have closed. This credit equals the sum of the four debits
+    /// below, so together they leave the deposit unchanged.
     Sales,
     /// The refunded part of the closed orders.
     Returns,
@@ -149,7 +150,8 @@ impl Period {
         u64::try_from(self.net().max(0)).unwrap_or(u64::MAX)
     }
 
-    /// Adds a movement. The caller moves the funds.
+    /// Adds a credit or a debit to the period's lines and closing balance. The caller must transfer
+    /// the POINT itself.
     pub(super) fn book(&mut self, kind: LineKind, units: u64) -> Outcome {
         if units == 0 {
             return Ok(());
@@ -188,7 +190,8 @@ pub struct Deposit {
     pub required: u64,
     /// The time by which a shortfall must be covered, if there is one.
     pub cover_by_ms: Option<u64>,
-    /// The positive nets of the closed statements that are not paid yet.
+    /// The net earnings of the closed statements that are not paid out yet. The merchant cannot
+    /// withdraw this part of the deposit.
     #[serde(with = "Decimal")]
     pub withheld: u64,
     /// The POINT paid for sold points in the last three periods, oldest first.

@@ -155,7 +155,8 @@ impl Action for Act {
         }
     }
 
-    /// Each transfer is claimed once, and settled once.
+    /// Claiming and settling count as follow-ups to an earlier transfer. They cannot be repeated,
+    /// because each transfer is claimed once and settled once.
     fn is_follow_up(&self) -> bool {
         matches!(self, Self::Claim { .. } | Self::Settle { .. })
     }
@@ -168,7 +169,8 @@ impl Action for Act {
         .then_some(Electorate::Seats)
     }
 
-    /// The action does not name its asset, so its units count as outgoing for every asset.
+    /// Returns the most that the action can take from the sender. The action carries no asset id,
+    /// so the same amount is returned whichever asset is asked about.
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Send { units, .. } = self {
             *units

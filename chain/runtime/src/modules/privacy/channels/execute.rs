@@ -274,7 +274,8 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
     }
 
     context.put(&CLAIMED, &(peer.chain, id), &());
-    // A successor that began before protocol 4 knows only its own id.
+    // The peer now runs as a successor chain with a new id. Record the claim under that id too,
+    // because a successor that began before protocol 4 looks it up only there.
     if link.trusted != peer.chain {
         context.put(&CLAIMED, &(link.trusted, id), &());
     }
@@ -424,7 +425,11 @@ fn own_ids(context: &Context<'_, '_>, link: &Link) -> Vec<[u8; 32]> {
     earlier.into_iter().flatten().chain([own]).collect()
 }
 
-/// Returns whether the peer has claimed a transfer, and as of when. A successor needs a proof for each of its ids.
+/// Verifies `proof`, and returns whether the peer chain has paid out transfer `id`, with the time
+/// of the proven state.
+///
+/// If this chain has succeeded earlier chains, the peer may have recorded the claim under any of
+/// their ids. `proof` must then hold one proof per id, and the earliest time is returned.
 fn is_claimed(
     context: &mut Context<'_, '_>,
     peer: &Peer,

@@ -34,9 +34,12 @@ pub enum Act {
     Certify {
         certificates: Vec<WeeklyCertificate>,
     },
-    /// Opens a purpose of the sender, who pays the budget of its allowance.
+    /// Creates a purpose owned by the sender: a context, such as a shop or a poll, in which each
+    /// credential holder has one pseudonym. If it pays new pseudonyms an allowance, the sender
+    /// funds the budget.
     Open { name: String, terms: PurposeTerms },
-    /// Makes the sender the session of a pseudonym, until the week ends.
+    /// Proves a credential, and lets the sending account act for the holder's pseudonym until the
+    /// week ends. Such an account is called a session.
     Enrol(Enrol),
     /// As a session, pays the purpose's owner under the pseudonym.
     Pay {
@@ -70,7 +73,8 @@ pub(crate) enum Event {
     },
 }
 
-/// Whether a body is an action that a session sends.
+/// Whether a transaction body is an enrolment, a payment or a vote: the actions sent by a session,
+/// which is an account that acts for a pseudonym.
 ///
 /// Internal and unstable.
 #[doc(hidden)]

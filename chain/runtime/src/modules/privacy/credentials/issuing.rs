@@ -13,7 +13,7 @@ pub(super) const MAX_TEXT: usize = 64;
 const MAX_ATTRIBUTES: usize = 8;
 const MAX_CERTIFICATES: usize = 64;
 const MAX_BACKUP: usize = 256;
-/// Work of checking an issuer's key.
+/// The execution cost charged for validating an issuer's public key.
 const KEY_WORK: u64 = 64 << 10;
 
 /// Whether `texts` are distinct, and each has 1 to 64 bytes.

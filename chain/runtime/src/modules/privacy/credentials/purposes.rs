@@ -12,7 +12,9 @@ use crate::modules::prelude::*;
 const MAX_OPTIONS: usize = 16;
 /// The account that holds the budgets of all purposes.
 pub(super) const BUDGETS: &str = "budgets";
-/// The number of predecessors that the chain had at a purpose's first enrolment. It is absent if there were none.
+/// Identifies the chain on which each purpose's holders enrolled, by how many predecessor chains it
+/// had. Enrolling is refused on any later successor chain. There is no entry for a chain without
+/// predecessors.
 const GENERATIONS: Table<PurposeId, u64> = Table::new(CREDENTIALS_MODULE, "generations");
 
 /// Shows a credential for a purpose. It repeats the issuer and the attributes, so that the proof can be verified without
@@ -259,7 +261,8 @@ pub(crate) fn is_certified(context: &Context<'_, '_>, id: &PurposeId) -> bool {
         &(terms.issuer, issuer.key, context.sender),
     );
 
-    // A plain certificate comes first, so that it can correct a signed one.
+    // Prefer a certificate without a signature, so that the issuer can use one to correct a signed
+    // certificate for the same week.
     let current = plain
         .into_iter()
         .chain(signed)

@@ -8,8 +8,8 @@ use crate::modules::prelude::*;
 pub const ISSUERS: Table<AccountId, Issuer> = Table::new(CREDENTIALS_MODULE, "issuers");
 /// The accounts that have applied to an issuer, at [`holder_position`].
 pub const HOLDERS: Table<Position, Holder> = Table::new(CREDENTIALS_MODULE, "holders");
-/// The certificates without a signature, by issuer, its key and holder, so that a new key voids them.
-/// Needs protocol 4.
+/// The certificates that carry no signature, keyed by issuer, issuer's key and holder. Replacing
+/// the issuer's key therefore invalidates them. Needs protocol 4.
 pub(super) const PLAIN_CERTIFICATES: Table<
     (AccountId, Vec<u8>, AccountId),
     Vec<WeeklyCertificate>,
@@ -24,7 +24,8 @@ pub(super) const PSEUDONYMS: Table<(PurposeId, Vec<u8>), Enrolment> =
     Table::new(CREDENTIALS_MODULE, "pseudonyms");
 
 const WEEK_MS: u64 = 7 * DAY_MS;
-/// The Unix epoch is a Thursday.
+/// The time from the preceding Monday to the Unix epoch, which was a Thursday. Adding it makes
+/// weeks start on Monday.
 const SINCE_MONDAY_MS: u64 = 3 * DAY_MS;
 
 /// Returns the number of the week that contains a time. Weeks start on Monday at 00:00 UTC.
@@ -118,7 +119,8 @@ impl PurposeId {
     }
 }
 
-/// What a purpose pays to each new pseudonym, so that its session needs no funds from a known account.
+/// A payment to each pseudonym when it first enrols for a purpose. The holder then need not fund
+/// its anonymous account from a known account, which would link the two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Allowance {
     /// The asset.

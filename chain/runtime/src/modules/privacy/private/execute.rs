@@ -90,7 +90,7 @@ pub(super) fn set_member(
     Ok(())
 }
 
-/// Work of checking a reader key.
+/// The execution cost charged for validating a reader's encryption key.
 const KEY_WORK: u64 = 4096;
 
 pub(super) fn register(

@@ -178,7 +178,8 @@ impl Action for Act {
         }
     }
 
-    /// Without outputs there is no proof to pay for, and the state only shrinks.
+    /// Only a move that creates notes needs a permit. A move without outputs has no range proof to
+    /// verify, and only removes notes from the state.
     fn needs_permit(&self) -> bool {
         matches!(self, Self::Move(action) if !action.outputs.is_empty())
     }
@@ -192,7 +193,8 @@ impl Action for Act {
     }
 }
 
-/// Returns the payee that a reference stands for: the owner of the first note, unless that is the sender.
+/// Returns the payee that a retry with the same reference must match: the owner of the first new
+/// note, or `None` if that is the sender.
 pub fn payee(sender: &AccountId, first_owner: Option<AccountId>) -> Option<AccountId> {
     first_owner.filter(|owner| owner != sender)
 }
