@@ -114,7 +114,8 @@ fn ignored_signals(status: &str) -> u64 {
 /// Exits the process once the reader of stdout has gone. If stdout is a regular file, blocks forever.
 fn watch_stdout() {
     let stdout = std::io::stdout();
-    // A closed terminal sends SIGHUP to the processes that should exit with it.
+    // A terminal needs no watching: when it closes, the processes that should exit with it receive
+    // SIGHUP.
     if stdout.is_terminal() {
         return;
     }

@@ -152,7 +152,8 @@ impl Failure {
             return self;
         };
 
-        // The formatter fails beyond the year 9999, and a signed file can contain any time.
+        // Cap the time at the end of the year 9999, beyond which formatting fails. A transaction
+        // read from a signed file can have any expiry time.
         let until = UNIX_EPOCH + Duration::from_secs(until_ms.div_ceil(1000).min(253_402_300_799));
         self.reason += &format!(
             "; it can still execute until {}",

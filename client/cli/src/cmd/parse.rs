@@ -34,7 +34,8 @@ pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
     }
 }
 
-/// Like [`parse_source`], for a command that accepts a prefix with `-r`.
+/// Like [`parse_source`], but the error's hint suggests `-r`. Use it in commands that can also work
+/// on a whole prefix.
 pub(crate) fn source_or_prefix(text: &str) -> Result<Source, Failure> {
     let invalid = |why| Failure::usage(format!("invalid value {text:?}: {why}"));
     parse_source(text).map_err(|why| {

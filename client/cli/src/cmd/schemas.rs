@@ -120,8 +120,8 @@ pub(crate) fn text() -> String {
     format!("{{\n{}\n}}", members.join(",\n"))
 }
 
-/// Registers the outputs of `command` and its subcommands that send a transaction or draft a
-/// decision. Such commands are recognised by their options.
+/// Walks `command` and its subcommands, and registers the output types of each one that sends a
+/// transaction or drafts a council decision. Such commands are recognised by their options.
 fn add_action_outputs(all: &mut OutputSchemas, command: &clap::Command, name: &str) {
     let has = |option: &str| {
         command

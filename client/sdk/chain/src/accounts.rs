@@ -208,10 +208,11 @@ impl ChainClient {
         })
     }
 
-    /// Returns whether a failed request means that the chain has no stable checkpoint yet.
+    /// Returns whether a request failed because the chain is too new to have a stable checkpoint.
     ///
-    /// If all responding validators report height 0, F + 1 confirmations are not required, because the result
-    /// is still proven: it is the genesis state, and is returned with height 0.
+    /// A "not found" response normally needs confirmation by F + 1 validators. Here it is also
+    /// enough that every responding validator reports height 0. That is safe, because the caller
+    /// then reads the trusted genesis state, and labels the result with height 0.
     pub(crate) async fn has_no_checkpoint(&self, failure: &ChainError) -> bool {
         if self.network.epochs().current() > 0 {
             return false;

@@ -124,9 +124,11 @@ impl ChainClient {
         }
     }
 
-    /// Lets a client with a visitor's token act for the session of an anonymous credential. The
-    /// client can then read the account of `key`, and send that account's enrolment, payments and
-    /// votes. Call this once, before the first request.
+    /// Attaches a session key: the temporary key with which the holder of an anonymous credential
+    /// acts under a pseudonym.
+    ///
+    /// With only a visitor's access token, the client can then read the account of `key`, and send
+    /// that account's enrolment, payments and votes. Call this once, before the first request.
     #[must_use]
     pub fn with_session(self, key: &wmall_chain_api::KeyFile) -> Self {
         self.network.dialer.set_session(key);
@@ -313,7 +315,8 @@ impl ChainClient {
         self.network.statuses().await
     }
 
-    /// Asks every configured validator for its links to the others.
+    /// Asks every configured validator for the state of its network connections to the other
+    /// validators.
     pub async fn links(&self) -> wmall_client_light::ChainLinks {
         self.network.links().await
     }

@@ -73,8 +73,8 @@ impl ChainClient {
         }
     }
 
-    /// Returns the action for a call, with a work limit found by simulating the call. A non-empty
-    /// `reference` makes the action idempotent.
+    /// Builds the action that calls a contract. The call is simulated first, to choose the limit on
+    /// how much metered execution it may use. A non-empty `reference` makes the action idempotent.
     ///
     /// # Errors
     ///
@@ -87,7 +87,8 @@ impl ChainClient {
     ) -> Result<Body, PlanError> {
         let is_retry =
             !reference.is_empty() && self.reference(&caller, &reference).await?.is_some();
-        // A retry does not run the contract, so it needs no work.
+        // The ledger does not run the contract again for a reference that was already used, so an
+        // execution limit of 0 is enough.
         let limit = if is_retry {
             0
         } else {

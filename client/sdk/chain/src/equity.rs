@@ -1,4 +1,5 @@
-//! Reads WMALL's supply and income, rewards, the market and the association.
+//! Reads the state of WMALL, the network's equity token: its supply and income, the rewards paid in
+//! it, its market, and governance by the members' association.
 
 use wmall_base::clock::now_ms;
 use wmall_chain_runtime::gov::{Association, PROPOSALS, Proposal, VotingPower};
@@ -116,7 +117,8 @@ impl ChainClient {
         .await
     }
 
-    /// Returns the seats, the candidates and the election, unverified.
+    /// Returns the state of the members' governing association: its seats, the candidates for them,
+    /// and the election. The result is unverified.
     ///
     /// # Errors
     ///

@@ -23,14 +23,15 @@ use crate::signing::{PreparedTransaction, Provable};
 /// Initial and maximum delay between checks of whether an attempt can still execute.
 const FIRST_PAUSE: Duration = Duration::from_millis(300);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
-/// Blocks per request when searching for an attempt.
+/// Number of blocks to fetch per request when searching the chain for a transaction that was sent.
 const BLOCKS_PER_REQUEST: u64 = 16;
 
 /// A transaction that has reached the requested stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Executed {
-    /// The id of the attempt that reached the stage.
+    /// The id of the transaction. If the operation had to be signed more than once, this is the
+    /// transaction that reached the requested stage.
     pub id: Hex,
     /// The stage that the transaction has reached, with its receipt if it is final.
     pub acknowledged: Acknowledged,
@@ -58,8 +59,8 @@ impl SendError {
         }
     }
 
-    /// Converts to the underlying error, and adds the id of an in-doubt transaction to its message.
-    /// A timeout error already contains the id.
+    /// Converts to the underlying error. If the transaction may still execute, its id is added to
+    /// the message of a `NotProven` error. A timeout error already contains the id.
     pub(crate) fn into_cause(self) -> ChainError {
         match (self.error, self.in_doubt) {
             (ChainError::NotProven(why), Some((id, _))) => {
@@ -70,8 +71,8 @@ impl SendError {
     }
 }
 
-/// Claims a transaction id on this host until the result is dropped. Returns `Err` if another process, which
-/// must have built an identical transaction, has claimed it.
+/// Takes a host-wide lock on a transaction id, which lasts until the result is dropped. Returns
+/// `Err` if another process holds the lock, which means that it has built an identical transaction.
 #[cfg(target_os = "linux")]
 fn claim(id: &TransactionId) -> Result<Option<std::os::unix::net::UnixDatagram>, ()> {
     use std::os::linux::net::SocketAddrExt;
@@ -192,8 +193,9 @@ impl ChainClient {
                     .send_before(&attempt.transaction, until, deadline)
                     .await
                 {
-                    // Wait until the deadline, so that `wait_until_void` has time to prove that signing
-                    // again is safe.
+                    // A validator's claim that the nonce is used proves nothing. Wait until the
+                    // deadline instead of failing, so that `wait_until_void`, which runs
+                    // concurrently, has time to prove that signing again is safe.
                     Err(SendFailure::NonceUsed(_)) => {
                         tokio::time::sleep_until(deadline.into()).await;
                         Err(ChainError::Timeout {
@@ -239,8 +241,8 @@ impl ChainClient {
         }
     }
 
-    /// Returns whether the attempt is proven void: either it has expired with its nonce unused, or
-    /// another transaction has used the nonce.
+    /// Returns whether it is proven that the transaction has not executed and never will. That is
+    /// the case if it expired while its nonce was unused, or if another transaction used its nonce.
     async fn is_void(
         &self,
         client: &WsClient,
@@ -264,7 +266,8 @@ impl ChainClient {
             return Ok(state.time.0 > unsigned.valid_until_ms);
         }
 
-        // The nonce is used. The blocks since the anchor show whether this attempt used it.
+        // Some transaction has used the nonce. To find out whether it was this one, search the
+        // blocks after `anchor`, a checkpoint from before this transaction was signed.
         let mut first = 1;
         if let Some(anchor) = &attempt.anchor {
             let (light, _) = self
@@ -273,7 +276,9 @@ impl ChainClient {
                 .await?;
             light.check(anchor, &wmall_rbft::Zip215)?;
 
-            // Retired validators could sign an anchor beyond the end of their epoch, and hide later blocks.
+            // The validators of an ended epoch could sign a false anchor with too great a height,
+            // so that the search skips the transaction's block. Therefore cap the anchor's height
+            // at the end of its epoch.
             let end = self
                 .network
                 .epochs()

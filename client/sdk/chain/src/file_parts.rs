@@ -17,7 +17,7 @@ pub(crate) struct FileParts {
     file: File,
     path: PathBuf,
     modified: Option<SystemTime>,
-    /// The hash of each part as it was when the topic was computed.
+    /// The hash of each part at the time the file was opened, used to detect later changes.
     hashes: Vec<blake3::Hash>,
     /// BLAKE3 hash of the whole file, in hex.
     pub(crate) topic: String,
@@ -83,8 +83,8 @@ impl FileParts {
         }
     }
 
-    /// Returns the record data of a part. Fails if the part has changed since the topic was
-    /// computed.
+    /// Reads one part of the file, and prefixes it with the part number and the part count. Fails
+    /// if its content has changed since the file was opened.
     pub(crate) fn part(&self, number: u32) -> Result<Vec<u8>, ChainError> {
         let at = u64::from(number) * PART_BYTES as u64;
         let mut data = [number.to_le_bytes(), self.count.to_le_bytes()].concat();

@@ -51,8 +51,9 @@ pub struct IngestedFile {
 }
 
 impl FileParts {
-    /// Adds to `found` the block height of each final part at or after `from`. Returns the position to resume
-    /// from.
+    /// Searches the history of the file's topic, starting at `from`, for parts in final blocks.
+    /// Adds each part's number and block height to `found`. Returns the position from which to
+    /// continue the search later.
     async fn find_final_parts(
         &self,
         client: &WsClient,
@@ -107,7 +108,8 @@ async fn indexed_page(
             height: first.saturating_add(lead),
             index: 0,
         };
-        // A full index prunes one block for each new block, so each retry starts further ahead.
+        // Once the index is full, its start moves forward with every new block, and may pass `from`
+        // again before the retry arrives. So each retry skips further past the start.
         lead = lead.saturating_mul(2).max(1);
     }
 }
@@ -273,7 +275,7 @@ impl ChainClient {
             )
         };
 
-        // No part costs more than the first.
+        // Use the first missing part's fee limit for all parts, because no later part is larger.
         let fee = self.sign(key, body(missing[0])?).await?.unsigned.max_fee;
         let client = self.connect_indexed(from).await?;
         let nonces = client

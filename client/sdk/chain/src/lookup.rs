@@ -205,8 +205,9 @@ impl ChainClient {
             },
             _,
         ) = match self.export(height).await {
-            // Only an auditor's token gets whole blocks, so fall back to a lookup by id. The
-            // rejection needs no confirmation, because the receipt has its own proof.
+            // Validators serve whole blocks only to auditors. If the export is refused, look the
+            // transaction up by its id instead. One validator's refusal is enough to fall back,
+            // because the receipt found that way is proven too.
             Err(refused)
                 if matches!(refused, ChainError::Refused(_)) || refused.is_unconfirmed() =>
             {

@@ -186,7 +186,8 @@ impl Evidence {
                     return Err(invalid("the transaction is not that of the receipt"));
                 }
 
-                // The id does not cover the signatures, so they are not proven.
+                // The proof covers only the transaction's id, which does not depend on the
+                // signatures. Leave the signatures out, so that they are not shown as proven.
                 let signed = transaction.clone().map(|found| Transaction {
                     signatures: Vec::new(),
                     ..found

@@ -10,7 +10,8 @@ use wmall_ledger::{Account, AccountId, Body, decode};
 use crate::client::ChainClient;
 
 impl ChainClient {
-    /// Returns the action that replaces an account's key with `new`, its [`KeyFile::successor`]. Save `new` first.
+    /// Builds the action that replaces an account's key with `new`, which must come from the
+    /// current key's [`KeyFile::successor`]. Save `new` before sending the action.
     pub fn rotation(&self, new: &KeyFile) -> Body {
         Act::Rotate {
             key: new.public(),

@@ -28,7 +28,8 @@ pub struct Sandbox {
     state: BTreeMap<Key, Vec<u8>>,
     height: u64,
     time: Time,
-    /// The council's only member, and the payment gateway.
+    /// The key that acts both as the council's only member and as the payment gateway that funds
+    /// accounts.
     operator: KeyFile,
 }
 

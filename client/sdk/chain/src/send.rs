@@ -85,8 +85,9 @@ async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), AttemptFai
 }
 
 impl ChainClient {
-    /// Returns the index of the validator that receives an account's transactions first: the home
-    /// validator or its substitute.
+    /// Returns the index of the validator to which an account's transactions are sent first. That
+    /// is the account's home validator, which is derived from its id, or the nearest validator if
+    /// the home validator is unavailable.
     pub(crate) async fn home(&self, account: &AccountId) -> usize {
         self.network
             .home_or_nearest(usize::from(account.0[0]) % self.network.validators.len().max(1))
@@ -142,7 +143,8 @@ impl ChainClient {
         let count = self.network.validators.len();
         let mut last_dial_error =
             ChainError::Unreachable("the configuration lists no validators".into());
-        // Validators that rejected the transaction permanently, and those that declined it for any reason.
+        // `rejecting` collects the validators that rejected the transaction permanently.
+        // `declining` also includes those that were only busy.
         let mut rejecting = self.network.witnesses();
         let mut declining = self.network.witnesses();
         let mut rejection = None;
@@ -176,7 +178,8 @@ impl ChainClient {
             }
 
             is_any_busy &= !is_round_over;
-            // Back off after each wait: resending does not help a busy chain.
+            // Double the timeout each time a validator took the transaction but did not confirm it,
+            // because resending sooner does not help a busy chain.
             let wait_limit = left.min(FAILOVER_DELAY * (1 << waits.min(4)));
             let (client, status) = match self.dial_for_sending(validator, tries, wait_limit).await {
                 Ok(dialed) => dialed,
@@ -199,7 +202,8 @@ impl ChainClient {
                 Err(AttemptFailure::Refused(why, code)) => {
                     rejecting.add(validator, &status);
                     declining.add(validator, &status);
-                    // A used nonce explains any other rejection, and lets the caller sign again.
+                    // Never overwrite a `NonceUsed` rejection. It explains any other rejection, and
+                    // tells the caller that signing again may help.
                     if !matches!(rejection, Some((_, Some(RefusalCode::NonceUsed)))) {
                         rejection = Some((why, code));
                     }
@@ -232,7 +236,8 @@ impl ChainClient {
         wait_limit: Duration,
     ) -> Result<(Connection, StatusView), ChainError> {
         let count = self.network.validators.len();
-        // Give the last validator of a round more time, because all of them may be slow.
+        // Give the last validator in each pass over the list more time to respond, because all
+        // validators may be slow.
         let limit = if (tries + 1).is_multiple_of(count) {
             wait_limit
         } else {
@@ -240,8 +245,10 @@ impl ChainClient {
         };
         let (client, status) = self.network.dial_witness(validator, limit).await?;
 
-        // The first round skips lagging validators, which would check against stale state. It also skips followers
-        // while other nodes remain, since a node that has just lost its seat can no longer relay.
+        // On the first pass over the list, skip lagging validators, which would check the
+        // transaction against stale state. Also skip followers (nodes without a validator seat)
+        // unless no other node is left, because a node that has just lost its seat can no longer
+        // relay transactions.
         if tries < count && status.is_behind() || tries + 1 < count && status.seat.is_none() {
             let why = if status.is_behind() {
                 "is lagging behind the other validators"

@@ -1,9 +1,12 @@
 //! Builds and signs transactions so that two calls never produce the same one.
 //!
-//! A transaction's id covers its sender, lane, nonce, expiry time, fee limit and body. Two equal payments would
-//! share an id if all of these matched, and only one would be paid. Each call therefore gets its own expiry time:
-//! its remainder modulo [`EXPIRY_SLOTS`] comes from a counter, not from the clock. A secret permutation hides the counter,
-//! which would link the accounts of one process.
+//! A transaction's id is derived from its sender, lane, nonce, expiry time, fee limit and body. Two
+//! equal payments would share an id if all of these matched, and only one would be paid. Each call
+//! therefore gets its own expiry time, whose remainder modulo [`EXPIRY_SLOTS`] comes from a counter
+//! instead of the clock.
+//!
+//! The counter is scrambled by a secret permutation. Otherwise consecutive values would show
+//! observers which accounts send from the same process.
 
 mod drafting;
 
@@ -40,7 +43,8 @@ fn permute(key: &[u8; 32], number: u16) -> u16 {
     u16::from_le_bytes((0..10).fold(number.to_le_bytes(), round))
 }
 
-/// Returns the first time at or after `earliest` whose remainder modulo [`EXPIRY_SLOTS`] is this process's next slot.
+/// Returns an expiry time at or after `earliest` that differs from those of this process's recent
+/// calls. Its remainder modulo [`EXPIRY_SLOTS`] is the next value of a scrambled counter.
 fn unique_expiry_time(earliest: u64) -> u64 {
     static KEY: LazyLock<[u8; 32]> = LazyLock::new(random::bytes);
     static NEXT: AtomicU16 = AtomicU16::new(0);
@@ -57,7 +61,8 @@ pub(crate) async fn chain_time(client: &WsClient) -> Result<u64, ChainError> {
 
 type Prover = dyn Fn(&Binding) -> Result<Vec<u8>, ProofError> + Send + Sync;
 
-/// An action whose proof is made last, because it covers the whole transaction.
+/// An action that may need a zero-knowledge proof. The proof is bound to the whole transaction, so
+/// it is made only once all other fields are set.
 #[derive(Clone)]
 pub struct Provable {
     /// The action. Its proof is a placeholder of the right length.
@@ -89,7 +94,8 @@ impl Provable {
 /// A newly signed transaction.
 pub(crate) struct PreparedTransaction {
     pub(crate) transaction: Transaction,
-    /// A checkpoint that existed before the transaction did. Not verified yet.
+    /// A checkpoint from before the transaction was signed, so only later blocks can contain the
+    /// transaction. Its certificate has not been verified.
     pub(crate) anchor: Option<CertifiedCheckpoint>,
 }
 

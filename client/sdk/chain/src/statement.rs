@@ -72,7 +72,8 @@ impl ChainClient {
         Ok(self.opening_holding(account, asset).await?.balance)
     }
 
-    /// Returns what an account holds and owes in the modules, apart from its balances, unverified.
+    /// Returns an account's open positions: the funds that modules hold for it, and what it owes in
+    /// them. Plain balances are not included. The result is unverified.
     ///
     /// # Errors
     ///
@@ -161,7 +162,8 @@ impl ChainClient {
                     .filter(|entry| entry.place.height <= height)
                 {
                     let mut entry = decode_history_entry(entry)?;
-                    // Records can be large, and only their fees matter.
+                    // Drop the payload of a data record to save memory. It can be large, and a
+                    // record affects the balance only through its fee.
                     if let Some(Transaction { unsigned, .. }) = &mut entry.transaction
                         && Record::of(&unsigned.body).is_some()
                         && (entry.receipt.fee == 0

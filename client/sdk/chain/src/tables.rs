@@ -185,8 +185,8 @@ impl ChainClient {
         .await
     }
 
-    /// Returns the first use of a sender's reference, verified by a proof, or `None` if no final
-    /// transaction has used the reference.
+    /// Looks up a reference, the sender's own id that makes a payment idempotent. Returns the
+    /// transaction that first used it, verified by a proof, or `None` if no final transaction has.
     ///
     /// # Errors
     ///

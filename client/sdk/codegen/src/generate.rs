@@ -16,7 +16,7 @@ fn join<T>(
     Vec::from_iter(items.into_iter().map(show)).join(separator)
 }
 
-/// Returns a layout as a literal that is valid in both languages.
+/// Formats a layout as a source literal that is valid in both Python and TypeScript.
 fn literal(layout: &Layout) -> String {
     let entry = |(name, layout): &(String, Layout)| format!("{name:?}: {}", literal(layout));
     match layout {

@@ -110,7 +110,8 @@ fn module_of(file: &Path) -> Option<String> {
     let (_, inner) = file.to_str()?.split_once("runtime/src/")?;
     let module = match Vec::from_iter(inner.split(['/', '.']))[..] {
         ["modules", module @ "mall", ..] | ["modules", _, module, ..] => module,
-        // The SDKs have released `Electorate` as `WmallElectorate`.
+        // Give framework types the prefix `Wmall`, because released SDKs already export
+        // `Electorate` under the name `WmallElectorate`.
         ["framework", ..] => "wmall",
         [file, ..] => file,
         [] => return None,
@@ -240,7 +241,8 @@ impl Sources {
             }) => text.value(),
             Expr::Path(path) => {
                 let name = path.path.segments.last().unwrap().ident.to_string();
-                // In `const NAME = state::NAME`, the path means the other constant.
+                // Skip aliases such as `const NAME = state::NAME`, which would otherwise resolve to
+                // themselves.
                 let is_alias = |value: &Expr| matches!(value, Expr::Path(other) if other.path.segments.last().unwrap().ident == name);
                 let found = self.constants[&name]
                     .iter()

@@ -7,7 +7,9 @@ use wmall_ledger::{AssetId, Body, Event, Transaction, Unsigned, encode};
 
 use crate::sources::{Layout, Schema, UNIT};
 
-/// Encodes a value whose fields all differ. `variant` selects the variant of each enum, and whether options are set.
+/// Appends an encoded sample value of `layout` to `out`. Field values depend on their offset, so
+/// that mixed-up fields show in tests. `variant` selects the variant of each enum, and whether
+/// options are set.
 fn encode_sample(schema: &Schema, layout: &Layout, variant: usize, out: &mut Vec<u8>) {
     let fill = |out: &mut Vec<u8>, length: usize| {
         out.extend(

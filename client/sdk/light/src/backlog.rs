@@ -5,7 +5,8 @@ use wmall_proto::health::{Finding, Severity};
 
 const MAX_LAG_MS: u64 = 60_000;
 
-/// The codes of the findings about late work. All are warnings.
+/// The codes of the health findings about late or failed scheduled actions, undecided disputes and
+/// a degraded EVM bridge. All are warnings.
 pub const BACKLOG_CODES: [&str; 4] = [
     "SCHEDULE_LAGS",
     "ACTION_FAILED",
@@ -13,7 +14,8 @@ pub const BACKLOG_CODES: [&str; 4] = [
     "EVM_DEGRADED",
 ];
 
-/// The code of the warning that a gateway holds money that backs points, but may not pay it out.
+/// The code of a health warning: a payment gateway holds money that backs POINT, but is not
+/// currently allowed to pay that money out.
 pub const BACKING_UNREACHABLE: &str = "BACKING_UNREACHABLE";
 
 pub(crate) fn findings(
@@ -26,7 +28,8 @@ pub(crate) fn findings(
         ..
     }: &BacklogView,
 ) -> Vec<Finding> {
-    // The order matches the codes that are zipped in below.
+    // Keep these checks in the order of `BACKLOG_CODES`, followed by `BACKING_UNREACHABLE`. They
+    // are paired with their codes by position.
     let checks = [
         (
             (*lag_ms > MAX_LAG_MS)

@@ -43,7 +43,8 @@ pub struct Dialer {
     /// Timeout for one call.
     timeout: Duration,
     tls: Option<(TlsConnector, HeaderMap)>,
-    /// The proof of a session key, which each new connection presents.
+    /// A header value which proves that the client holds a session key. It is sent with each new
+    /// TLS connection.
     session: OnceLock<HeaderValue>,
     /// The id of the client's chain.
     chain: Hex,
@@ -241,7 +242,8 @@ async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
         .await?
         .peekable();
     while let Some(address) = addresses.next() {
-        // TCP repeats a lost SYN only after a second.
+        // Give the last address more time. TCP resends a lost SYN only after a second, which
+        // `PER_ADDRESS_TIMEOUT` does not allow for.
         let limit = if addresses.peek().is_some() {
             PER_ADDRESS_TIMEOUT
         } else {

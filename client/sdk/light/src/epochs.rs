@@ -49,7 +49,8 @@ impl Epochs {
         let epoch = certified.checkpoint.epoch.0;
         let before = (self.current(), self.newest);
 
-        // On an idle chain, the end of an epoch stays the newest checkpoint.
+        // Still accept the checkpoint that ended the previous epoch. On an idle chain, it remains
+        // the newest checkpoint that validators can offer.
         let is_last_end = self
             .ends
             .last()

@@ -59,8 +59,8 @@ impl ChainError {
         matches!(self, Self::Timeout { .. }) || self.is_unconfirmed()
     }
 
-    /// Creates the error for a negative response that only `witnesses` of the `needed` validators
-    /// gave.
+    /// Creates the error for a "not found" or "rejected" response that too few validators
+    /// confirmed: `witnesses` validators gave it, but `needed` are required.
     pub(crate) fn unconfirmed(negative: &Self, witnesses: usize, needed: usize) -> Self {
         Self::NotProven(format!(
             "{}{negative} ({needed} validators must confirm this, and {witnesses} did)",

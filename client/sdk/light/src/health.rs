@@ -424,7 +424,9 @@ fn explain_stop(answers: &StatusReports) -> Option<String> {
         ));
     }
 
-    // A stall at a lagging validator is a local problem. CHAIN_WAITS covers a stall caused by the archive.
+    // Report a stall only if a validator at the newest height sees it, because a lagging
+    // validator's stall is its own problem. A pause for archiving is reported as CHAIN_WAITS
+    // instead.
     let height = received_statuses(answers)
         .map(|status| status.height)
         .max()?;
@@ -479,7 +481,8 @@ pub(crate) struct Voters {
     pub(crate) quorum: u64,
 }
 
-/// Returns whether a running validator cannot take part while others can: it reaches no quorum, or is far behind.
+/// Returns whether a running validator cannot take part in consensus while others can. Either it is
+/// connected to too few validators for a quorum, or it is far behind them.
 pub(crate) fn is_stranded(answers: &StatusReports, status: &StatusView) -> bool {
     const LAG_BLOCKS: u64 = 40;
     const LAG_MS: u64 = 30_000;
@@ -491,13 +494,15 @@ pub(crate) fn is_stranded(answers: &StatusReports, status: &StatusView) -> bool 
     let others =
         || received_statuses(answers).filter(|other| other.seat.is_some() && !other.is_cut_off());
 
-    // A single faulty validator could claim any height.
+    // Count a validator as far behind only if at least two others are ahead, because a single
+    // faulty validator could claim any height.
     status.is_cut_off() && others().count() > 0
         || status.seat.is_some() && others().filter(|other| is_ahead(other)).count() > 1
 }
 
-/// Estimates the voters: the highest connection count reported in the newest epoch, minus the validators
-/// known to abstain or to be stranded. Returns `None` if no validator responds.
+/// Estimates how many validators are voting. Starts from the highest number of connected validators
+/// that any node of the newest epoch reports, and discounts those known to abstain, to be cut off
+/// or to be far behind. Returns `None` if no validator responds.
 pub(crate) fn voters(answers: &StatusReports) -> Option<Voters> {
     let newest =
         received_statuses(answers).max_by_key(|status| (status.epoch, status.connected))?;
@@ -505,7 +510,8 @@ pub(crate) fn voters(answers: &StatusReports) -> Option<Voters> {
         .connected
         .saturating_sub(received_statuses(answers).filter(|s| s.abstains()).count() as u64);
 
-    // A stranded validator may or may not be among those connections.
+    // `newest.connected` may or may not include the validators that are cut off or far behind. To
+    // avoid discounting them twice, subtract them from the size of the set, and use that as a cap.
     let unfit = received_statuses(answers)
         .filter(|s| s.abstains() || s.epoch == newest.epoch && is_stranded(answers, s));
     let count = count.min(newest.validators.saturating_sub(unfit.count() as u64));

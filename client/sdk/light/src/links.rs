@@ -64,7 +64,8 @@ impl ChainLinks {
         NetworkStatus::new(links.collect(), |site| site.len() as u64 > spare)
     }
 
-    /// Returns the links and the critical sites. A link counts as broken if both its validators run, and have had
+    /// Returns the links between validators, and the sites whose loss would leave no quorum. A
+    /// missing connection counts as a broken link only if both validators are running and have had
     /// time to connect.
     pub fn status(&self) -> NetworkStatus {
         let is_settled = |link: &LinkView| link.age_ms >= CONNECT_GRACE_MS;
@@ -73,8 +74,9 @@ impl ChainLinks {
                 .report_of(link.key)
                 .into_iter()
                 .flat_map(|(_, links)| links);
-            // The fault that breaks the link may also keep this client from reaching the link's far
-            // end.
+            // The fault that breaks a link may also keep this client from reaching the validator at
+            // its far end. That validator still counts as running if another site is connected to
+            // it.
             let is_hidden = self.report_of(link.key).is_none()
                 && self.0.iter().flat_map(|(_, links)| links).any(|other| {
                     other.key == link.key && other.path.is_some_and(|path| path.is_between_sites())

@@ -22,8 +22,8 @@ use crate::rpc::LightApiClient;
 
 /// How long the first validator may take to respond before the others are dialled as well.
 const HEAD_START: Duration = Duration::from_millis(20);
-/// The head start of an account's home validator. It allows for connecting over the longest
-/// supported link.
+/// How long an account's home validator may take to respond before the others are dialled as well.
+/// It is long enough to connect over the highest-latency link that is supported.
 const HOME_HEAD_START: Duration = Duration::from_millis(1500);
 /// How long the choice of the nearest validator is cached.
 const NEAREST_TTL: Duration = Duration::from_secs(30);
@@ -42,8 +42,8 @@ pub struct Network {
     pub timeout: Duration,
     /// Opens the connections.
     pub dialer: Arc<Dialer>,
-    /// The index of the validator that responded first and the time of its response, keyed by the
-    /// preferred home validator.
+    /// Caches the results of `first_to_respond`. The key is the index of the preferred validator,
+    /// if any. The value is the index of the chosen validator, and when it was chosen.
     nearest: Mutex<BTreeMap<Option<usize>, (usize, Instant)>>,
     pub(crate) epochs: Mutex<Epochs>,
 }
@@ -118,8 +118,8 @@ impl Network {
                     .await
                     .map(|(_, status)| status)
             };
-            // In a task, a dial that loses the race still finishes and adds its connection to the
-            // pool.
+            // Spawn the dial as a task, so that it finishes and adds its connection to the pool
+            // even if another validator responds first.
             let status = tokio::spawn(dialling).await.ok()?.ok()?;
             (!status.is_behind() && !status.is_cut_off()).then_some(index)
         };
@@ -155,7 +155,8 @@ impl Network {
         )
     }
 
-    /// Returns the findings about late or failed work of the ledger, from the validator with the newest block.
+    /// Returns the health findings about scheduled actions, disputes, the EVM bridge and the
+    /// backing of POINT, as reported by the validator with the newest block.
     pub async fn backlog_findings(&self) -> Vec<wmall_proto::health::Finding> {
         let ask = |client: WsClient| async move {
             let (status, backlog) =

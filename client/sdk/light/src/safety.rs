@@ -20,7 +20,8 @@ pub fn harm_of_stop(answers: &StatusReports, names: &[&str]) -> Option<String> {
     };
     let is_named = |status: &StatusView| names.contains(&status.name.as_str());
 
-    // The connections to a killed validator last for some seconds, so a silent address counts as a lost seat.
+    // Peers still report a killed validator as connected for some seconds. So assume that each
+    // configured address that does not respond is a validator that no longer votes.
     let known = answers
         .iter()
         .filter(|(_, status)| !status.as_ref().is_ok_and(|status| status.seat.is_none()));

@@ -12,7 +12,8 @@ use crate::error::ChainError;
 use crate::network::Network;
 use crate::pool::Connection;
 
-/// The validators that have given a negative response to one request.
+/// The validators that have answered one request with "not found" or "rejected". Such an answer has
+/// no proof, so it is believed only once F + 1 validators have given it.
 pub struct Witnesses<'a> {
     network: &'a Network,
     /// The key and the epoch that each address has reported. An address or a key counts only once.
@@ -82,7 +83,8 @@ impl Network {
             .await?;
 
         if status.epoch > self.epochs().current() {
-            // A validator that cannot prove its epoch adds nothing to what the client knows.
+            // Ignore a failure: if the validator cannot prove its newer epoch, the client keeps
+            // using the newest epoch that it has verified.
             let _ = tokio::time::timeout(QUICK_CALL_TIMEOUT, self.light_at(&client, status.epoch))
                 .await;
         }
@@ -159,7 +161,8 @@ impl Network {
             });
         }
 
-        // Each kind of negative response needs its own witnesses.
+        // Count "not found" and "refused" responses separately, because each needs F + 1 validators
+        // of its own.
         let mut rejecting = self.witnesses();
         let mut missing = None;
         let mut rejection = None;

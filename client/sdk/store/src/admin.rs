@@ -141,7 +141,8 @@ impl Client {
         // If the refresh fails, use the cached cluster map.
         let _ = self.inner.refresh().await;
         let topology = self.topology();
-        // These are the configured members if the full list has never been fetched.
+        // If the client has never fetched the list of metadata nodes, this returns those in its
+        // configuration.
         let members = self.inner.members.targets().into_iter();
         let nodes = topology
             .nodes
@@ -286,8 +287,9 @@ impl Client {
 
     /// Counts a file's chunks by redundancy grade. `chunks` is an upper bound on their number.
     ///
-    /// The `without` counts assume the worst node loss separately for each page of 4,096 chunks. For a longer
-    /// file they are therefore an upper bound on the damage from losing any one node.
+    /// The result's `without` field has the grades that would remain after losing the node whose
+    /// loss does the most damage. That node is chosen separately for each page of 4,096 chunks, so
+    /// for a longer file the counts are an upper bound on the damage from losing any one node.
     ///
     /// # Errors
     ///
@@ -308,7 +310,8 @@ impl Client {
                     all.now += page.now;
                     all.chunks += page.chunks;
                     all.without += page.without;
-                    // The worst node differs between pages, so the sum is only a bound and names no node.
+                    // `lost` names the node whose loss would do the most damage. If the pages
+                    // disagree about it, the summed counts describe no single node.
                     if all.lost != page.lost {
                         all.lost = None;
                     }

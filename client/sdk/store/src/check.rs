@@ -41,7 +41,9 @@ impl Client {
         let page_length = page.chunks.len().max(1);
         let (manifest, _) = self.complete_manifest(page, None).await?;
 
-        // One query grades a page of chunks. The manifest's blocks follow the last page.
+        // Collect the chunks that need an individual check. The blocks that store the manifest
+        // always do. Content chunks are graded with one query per page, and need a check only if
+        // their page has a lost chunk.
         let mut content = Vec::from_iter(all_chunks(&manifest));
         let mut suspects = content.split_off(manifest.chunks().len());
         for (number, page) in content.chunks(page_length).enumerate() {
@@ -85,7 +87,8 @@ impl Client {
 
         let mut lost_in = Vec::new();
         for view in views {
-            // A repaired chunk is graded as lost until its whole placement group is complete.
+            // Ask the disks before believing the grade: a chunk that has been repaired is still
+            // graded as lost until the repair of its whole placement group is complete.
             match self
                 .inner
                 .check_chunk(view.pool, chunk, length, Ack::Quorum)

@@ -22,9 +22,10 @@ pub(crate) type BatchSender<I, O> =
 
 /// What a caller has to do after [`Combiner::join`].
 pub(crate) enum JoinOutcome<O> {
-    /// Nothing: the batch produced this result.
+    /// The call ran in a batch, and this is its result.
     Done(O),
-    /// Make a single call, and keep this value until the call has finished.
+    /// The caller must make the call by itself. Keep this value alive until the call has finished,
+    /// so that the call counts as in flight.
     Single {
         _in_flight: Option<Box<dyn Send + Sync>>,
     },
@@ -54,7 +55,8 @@ struct CombinerState<I, O> {
     /// Set while the queue is not empty.
     sender: Option<BatchSender<I, O>>,
     bytes: usize,
-    /// Number of times that the queue was flushed. Identifies the queue that a timer was set for.
+    /// Number of times that the queue was flushed. A timer compares it to detect that the calls it
+    /// was started for have already been sent.
     flushes: u64,
     /// Number of calls that are expected to join, and until when.
     expected: (usize, Instant),
@@ -107,8 +109,9 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Announces that `calls` calls will probably join `within` this time, so that the queue waits for them. One large
-    /// batch costs much less than several small ones. A few calls are not worth waiting for.
+    /// Tells the queue that about `calls` more calls will arrive within the duration `within`, so
+    /// that it waits for them. One large batch costs much less than several small ones. Has no
+    /// effect if at most `MAX_SINGLES` calls are expected in total.
     pub(crate) fn expect(&self, calls: usize, within: Duration) {
         let mut state = self.state();
         if calls + state.expected() > MAX_SINGLES {

@@ -20,7 +20,7 @@ fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> ClientError 
     RpcError::new(code, reason.into()).hint(hint).into()
 }
 
-/// Returns the HPKE `hpke_info` parameter, which binds a ciphertext to its buyer.
+/// Returns the HPKE `info` parameter, which binds a ciphertext to its buyer.
 fn hpke_info(buyer: &AccountId) -> Vec<u8> {
     [&b"wmall 2026 address v1"[..], &buyer.0].concat()
 }

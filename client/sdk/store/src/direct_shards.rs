@@ -7,10 +7,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wmall_proto::Role;
 
-/// One in this many chunks, starting with the first, goes to a primary. The primary's encoding
-/// serves as a check on the writer's encoder.
+/// One in this many chunks, starting with the first, is sent whole to a primary data node instead
+/// of as shards. The primary then computes the shards too, which checks the gateway's erasure
+/// coding.
 const CHECK_EVERY: u64 = 32;
-/// Memory for the shards in flight. Further chunks go to a primary.
+/// Memory limit for the shards that are being sent directly. Beyond it, chunks are sent whole to a
+/// primary data node instead.
 const MEMORY_BYTES: usize = 160 << 20;
 
 pub(crate) struct DirectShards {

@@ -8,7 +8,9 @@ use crate::get::Source;
 use crate::store::Client;
 
 impl Client {
-    /// Returns an object's content if it exists, and the condition under which an upload replaces only that content.
+    /// Reads an object for a compare-and-swap update. Returns its content, or `None` if it does not
+    /// exist, and a condition for the following upload. The condition makes that upload fail if the
+    /// object has changed in between.
     ///
     /// # Errors
     ///

@@ -21,7 +21,8 @@ use crate::error::ClientError;
 use crate::grants::{ChunkOrigin, attach_passes};
 use crate::store::{Client, unexpected};
 
-/// Timeout for reading one leaf. The caller then reads the whole chunk, with hedging.
+/// Timeout for reading one leaf, a 64 KiB part of a chunk. After a timeout, the caller falls back
+/// to reading the whole chunk, which can try other disks.
 const LEAF_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Client {

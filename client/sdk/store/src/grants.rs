@@ -11,7 +11,8 @@ use wmall_proto::grant::{GRANT_CHUNKS, Grant, Pass, needs_grant};
 use wmall_proto::rpc::{DataRequest, MetadataRequest, Query, Request, Response};
 use wmall_proto::{ChunkId, FileId, Role, RpcError, codec};
 
-/// Number of tags at which the cache starts a new generation and drops the oldest generation.
+/// The grant cache has two generations. When the newer one holds this many authentication tags (one
+/// per chunk), the older one is dropped and a new one is started.
 const GENERATION_TAGS: usize = 2048;
 
 /// A chunk's place in its file. The manifest blocks are numbered after the last chunk.
@@ -33,7 +34,8 @@ impl ChunkOrigin {
         )
     }
 
-    /// Returns the number of the first chunk in this chunk's grant.
+    /// Returns the number of the first chunk covered by the same read grant as this chunk. A grant
+    /// covers `GRANT_CHUNKS` consecutive chunks.
     pub(crate) fn first_in_grant(self) -> u64 {
         self.number - self.number % GRANT_CHUNKS
     }
@@ -47,11 +49,13 @@ impl ChunkOrigin {
 struct GrantCache {
     /// The grants by file and first chunk, newer generation first.
     generations: [HashMap<(FileId, u64), Grant>; 2],
-    /// Size of the newer generation: its tags, plus one for each grant.
+    /// Size of the newer cache generation: the number of per-chunk tags in its grants, plus one for
+    /// each grant.
     tags: usize,
 }
 
-/// The grants of one client.
+/// One client's read grants: permissions from the metadata nodes to read a file's chunks from data
+/// nodes.
 pub(crate) struct Grants {
     /// Whether this client's role needs grants. False for an operator.
     pub(crate) role_needs_grants: bool,
@@ -66,7 +70,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Attaches passes, if there are any, to a request for a data node.
+/// Attaches passes, if there are any, to a request for a data node. A pass is the part of a read
+/// grant that permits reading one chunk.
 pub(crate) fn attach_passes(
     passes: impl IntoIterator<Item = Pass>,
     request: DataRequest,
@@ -133,7 +138,8 @@ impl Grants {
         cache.generations[0].insert((grant.file, first), grant);
     }
 
-    /// Drops the grant of a pass that a data node has rejected. Returns whether a new grant could help.
+    /// Handles a data node's denial of a read, by removing the cached grant that `pass` came from.
+    /// Returns whether retrying with a new grant could help.
     pub(crate) fn reject(&self, origin: ChunkOrigin, pass: Option<Pass>) -> bool {
         let key = (origin.file, origin.first_in_grant());
         for grants in &mut lock(&self.cache).generations {

@@ -11,7 +11,8 @@ use wmall_proto::{BucketName, ErrorCode, RpcError};
 
 use crate::seal::{Keyring, ReaderKey};
 
-/// A keyring's secrets, oldest first. The oldest secret identifies the keyring's lineage.
+/// A keyring's secrets, oldest first. Every later version of a keyring keeps the oldest secret, so
+/// that secret shows whether two keyrings are versions of the same one.
 pub(crate) type Secrets = Vec<[u8; 32]>;
 
 pub(crate) fn error(code: ErrorCode, reason: String, hint: impl Into<String>) -> RpcError {
@@ -105,7 +106,8 @@ impl<'a> KeyringCopy<'a> {
         let next = Keyring::read(bytes, self.bucket.as_str()).ok_or(ErrorKind::InvalidData)?;
         match self.read().map_err(io::Error::other)? {
             Some(known) if conflict(&known, &next, Some(key)).is_some() => return Ok(()),
-            // The secrets could not be compared, so keep a backup of the old copy.
+            // `key` cannot decrypt the old copy, so it is unknown whether the new keyring has all
+            // of its secrets. Keep a backup of the old copy.
             Some(known) if known.open::<Secrets>(key).is_none() => {
                 _ = self.archive(&fs::read(self.path())?)?
             }

@@ -13,7 +13,8 @@ use crate::{Client, ClientError, Download, PutOptions, PutSummary, Source};
 
 /// Maximum number of files that were started but whose results were not yet taken.
 const WINDOW_FILES: usize = 256;
-/// No further upload starts while those in the window total this many bytes.
+/// No further upload starts while the uploads whose results were not yet taken total this many
+/// bytes.
 const WINDOW_BYTES: usize = 32 << 20;
 
 impl Client {
@@ -113,7 +114,8 @@ impl Client {
     }
 }
 
-/// Runs jobs as tasks within the window, and yields their results in order. Each job states its size in bytes.
+/// Runs jobs as concurrent tasks, and yields their results in order. Each job comes with its size
+/// in bytes. `WINDOW_FILES` and `WINDOW_BYTES` limit how many are started ahead.
 fn spawn_ordered<T, F>(
     jobs: impl Stream<Item = (usize, F)>,
 ) -> impl Stream<Item = Result<T, ClientError>> + Unpin

@@ -21,7 +21,7 @@ struct TopologyView {
     latency: Latency,
     /// The last reading of the cluster's clock in milliseconds, and when it was received.
     time: Option<(u64, Instant)>,
-    /// Whether the next reading has been requested in the background.
+    /// Whether a background task has been started to read the cluster's clock again.
     is_time_requested: bool,
     /// The cluster's feature level in the last status, and when that was received.
     level: Option<(u32, Instant)>,
@@ -184,8 +184,9 @@ impl TopologyCache {
         known.ranked_targets(topology, places)
     }
 
-    /// Lists the slots of a replica set for a reader. For a moving slot, the source disks come before the
-    /// destination, which holds little data yet. `rotate` spreads readers across the slots.
+    /// Lists the disks of a replica set in the order in which a reader should try them. If a slot's
+    /// data is moving between disks, the old disks come before the new one, which holds little data
+    /// yet. `rotate` selects the slot to start with, which spreads readers across the disks.
     pub(crate) fn read_targets(
         &self,
         topology: &Topology,

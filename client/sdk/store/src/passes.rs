@@ -10,7 +10,7 @@ use crate::error::ClientError;
 use crate::grants::ChunkOrigin;
 use crate::store::{Client, ClientInner, unexpected};
 
-/// How long the leader has to respond before any member is asked.
+/// How long to wait for the leader to issue a read grant, before asking any other metadata node.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Client {
@@ -48,7 +48,8 @@ impl Client {
         }
         .into();
 
-        // The leader's denial is final. Otherwise every member would be asked, and a dead one would delay the result.
+        // Ask the leader once, and accept its denial as final. `request_grant` would repeat a
+        // denied request at every metadata node, and a dead one would delay the result.
         match self
             .inner
             .members
@@ -97,7 +98,8 @@ impl ClientInner {
         Ok(grant)
     }
 
-    /// Returns the pass for a chunk, or `None` if the client needs none.
+    /// Returns the pass that permits reading a chunk from a data node, and requests a read grant if
+    /// none is cached. Returns `None` if the client needs no pass.
     pub(crate) async fn pass(&self, origin: ChunkOrigin) -> Result<Option<Pass>, RpcError> {
         let cached_pass = || match self.grants.are_enforced() {
             Some(false) => Some(None),

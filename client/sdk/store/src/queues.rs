@@ -17,11 +17,11 @@ use crate::combiner::Combiner;
 
 /// How long an attempt to store a chunk may make no progress, singly or in a batch.
 pub(crate) const PUT_TIMEOUT: Duration = Duration::from_secs(12);
-/// How long the commit queue waits for the callers of a finished put batch, and the read queue for the callers of a
-/// finished lookup batch.
+/// After a batch finishes, how long to wait for its callers to make their follow-up calls, so that
+/// those form one batch too. A put is followed by a commit, and a lookup by a read.
 const NEXT_STAGE_WITHIN: Duration = Duration::from_millis(2);
-/// How long the put and lookup queues wait for the callers of a finished batch to call again, as a multiple of that
-/// batch's latency.
+/// After a batch of puts or lookups, its callers are likely to start on their next files. The queue
+/// waits for those calls for the batch's latency multiplied by this factor.
 const RETURN_WITHIN_BATCHES: u32 = 4;
 
 /// A small chunk that waits to be stored.
@@ -91,13 +91,15 @@ impl Queues {
         }
     }
 
-    /// Announces the calls that follow a batch of `chunks` puts: their commits, and then their callers' next puts.
+    /// Tells the queues which calls to wait for after a batch has stored `chunks` small files: a
+    /// commit for each file, and then each caller's next put.
     pub(crate) fn expect_after_puts(&self, chunks: usize, took: Duration) {
         self.writes.expect(chunks, NEXT_STAGE_WITHIN);
         self.puts.expect(chunks, took * RETURN_WITHIN_BATCHES);
     }
 
-    /// Announces the calls that follow a batch of lookups: reads of the `small` files, and then the next lookups.
+    /// Tells the queues which calls to wait for after a batch of `names` lookups: a read for each
+    /// of the `small` files found, and then each caller's next lookup.
     pub(crate) fn expect_after_lookups<I: Send + 'static, O: Send + 'static>(
         &self,
         queue: &Combiner<I, O>,

@@ -53,7 +53,8 @@ impl Client {
             return Ok((records, more));
         }
 
-        // An earlier release needs a lookup for each version.
+        // The metadata nodes run a release without this query, so list the versions and look each
+        // one up.
         let (bucket, _) = self.raw_bucket(&listing.bucket).await?;
         let (entries, more) = self.versions(listing).await?;
         let lookups = entries

@@ -177,7 +177,9 @@ impl ClientInner {
         name: &BucketName,
     ) -> Result<BucketStorage, RpcError> {
         let since = Instant::now();
-        // Read the copy first. A concurrent call may update it, and the response would then look outdated.
+        // Read the local copy of the keyring before asking the cluster. Otherwise a concurrent call
+        // could save a newer copy in between, and the cluster's response would be rejected as
+        // outdated.
         let copy = self.keyring_copy(name).read();
         let (Bucket { pool, .. }, keyring) = self.read_bucket(name).await?;
         self.ensure_pool(pool).await?;
@@ -281,8 +283,9 @@ impl Client {
             })
     }
 
-    /// Generates a secret. Its bound twin precedes it in the result if the cluster can store
-    /// bindings.
+    /// Generates the secrets for a new bucket key: a random secret, preceded by the key that
+    /// `bound_twin` derives from it. The derived key is left out if the cluster cannot store the
+    /// attribute that binds an object to its name.
     async fn new_secrets(&self) -> Result<Secrets, ClientError> {
         let secret = wmall_base::random::bytes();
         Ok(if self.supports_attributes().await? {
@@ -425,7 +428,8 @@ impl Client {
                 .into());
             }
             KeyringChange::RequireBinding => {
-                // The current secret and its twin stay last.
+                // Append the marker of a strict keyring. Then repeat the current secret and its
+                // derived key, because writers encrypt with the last entries.
                 let anchor = wmall_base::random::bytes();
                 let current = secrets[secrets.len() - 2..].to_vec();
                 secrets.extend([anchor, strict_mark(&anchor)].into_iter().chain(current));

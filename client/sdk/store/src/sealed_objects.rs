@@ -20,8 +20,8 @@ const RECENT_MS: u64 = 10_000;
 type ObjectKeys = Result<Option<SealKeys>, RpcError>;
 
 impl ClientInner {
-    /// Like [`Self::storage`], but reads the keyring again if the cached keys cannot decrypt one of
-    /// the stored `etags`.
+    /// Like [`Self::bucket_storage`], but reads the keyring again if the cached keys cannot decrypt
+    /// one of the stored `etags`.
     pub(crate) async fn bucket_storage_for_etags(
         self: &Arc<Self>,
         bucket: &BucketName,

@@ -93,7 +93,7 @@ pub(crate) struct ClientInner {
     pub(crate) timeout: Duration,
     pub(crate) queues: Queues,
     pub(crate) grants: Grants,
-    /// The current wait for the metadata nodes, if any.
+    /// The running timeout of the current call to the metadata nodes, if there is one.
     wait: Mutex<Option<MetadataWait>>,
     pub(crate) buckets: BucketCache,
     /// Directory with the client's certificates, its reader key, and copies of the keyrings that it
@@ -101,8 +101,8 @@ pub(crate) struct ClientInner {
     pub(crate) identity_dir: PathBuf,
 }
 
-/// A wait for the metadata nodes. A cluster map refresh and the request that follows it share one timeout, so
-/// that the whole call ends within the configured time.
+/// Tracks the timeout of a call to the metadata nodes. A cluster map refresh and the request that
+/// follows it share one timeout, so that the whole call ends within the configured time.
 #[derive(Clone, Copy)]
 struct MetadataWait {
     since: Instant,
@@ -125,7 +125,8 @@ impl MetadataWait {
     }
 }
 
-/// Ends the wait when it is dropped. A cancelled call would otherwise leave its deadline to the next call.
+/// Resets the client's timeout for metadata calls when it is dropped. A cancelled call would
+/// otherwise leave its deadline to the next call.
 pub(crate) struct WaitGuard<'a>(pub(crate) &'a ClientInner);
 
 impl Drop for WaitGuard<'_> {
@@ -289,8 +290,10 @@ impl Client {
 }
 
 impl ClientInner {
-    /// Wraps a request in `ActFor` if this client acts for somebody else and the request depends on scopes. A lookup of
-    /// files also asks for their read grants.
+    /// Adds the authorisation wrappers that a request needs. If this client is a gateway acting for
+    /// a caller, a request that depends on the caller's scopes is wrapped in `ActFor`. If the
+    /// cluster enforces read grants, a file lookup is wrapped in `Granting`, so that its response
+    /// includes them.
     pub(crate) fn wrap<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
         let wants_grants = self.grants.should_accompany(request);
         let inner = match (self.acting_for, request) {
@@ -357,8 +360,9 @@ impl ClientInner {
             *self.lock_wait() = None;
         };
 
-        // Any member can serve the cluster map, so getting it does not show that there is a leader, and its
-        // time counts against the next request. Any other response, or an error, ends the wait.
+        // After fetching the cluster map, keep the timeout running for the request that follows.
+        // Any metadata node can serve the map, so the response does not show that there is a
+        // leader. Any other response, or an error, resets the timeout.
         let is_map = matches!(
             request,
             Request::Metadata(MetadataRequest::GetTopology { .. })
@@ -386,8 +390,9 @@ impl ClientInner {
     ) -> Result<Response, RpcError> {
         let mut request = Request::from(request(self.new_request_id().await?));
         match self.command_once(&request).await {
-            // The clock reading came from a lagging member. No attempt can have taken effect, so a new id is
-            // safe.
+            // The timestamp in the request id was too old, because the cluster's time was read from
+            // a lagging metadata node. No attempt can have taken effect, so retrying with a new id
+            // is safe.
             Err(Refused {
                 error,
                 may_have_effect: false,
@@ -437,7 +442,8 @@ impl ClientInner {
         self.write_until(request, deadline)
             .await
             .inspect_err(|Refused { error, .. }| {
-                // This machine may have been asleep, which stops its monotonic clock.
+                // Discard the estimate of the cluster's time. It falls behind if this machine
+                // sleeps, because that stops the monotonic clock.
                 if error.code == ErrorCode::RequestExpired {
                     self.map.forget_time();
                 }
@@ -481,7 +487,8 @@ impl ClientInner {
         if self.map.has_level(VERSIONS).is_none() {
             Box::pin(self.ask(MetadataRequest::Status)).await?;
         }
-        // A new cluster has no level yet, and will get the newest.
+        // A newly started cluster has no feature level yet. It will get the newest level, which
+        // supports versions.
         Ok(self.map.has_level(VERSIONS).unwrap_or(true))
     }
 
@@ -508,9 +515,10 @@ impl ClientInner {
     /// Fetches a cluster map that includes every acknowledged change. Only such a map proves that a pool does
     /// not exist.
     pub(crate) async fn refresh_from_leader(&self) -> Result<(), RpcError> {
-        // Only the leader serves `Status`, and only after applying all committed entries. The next call goes
-        // to the member that responded last, which is that leader unless another call or an election
-        // intervenes.
+        // Any metadata node can serve the map, so first request `Status`, which only the leader
+        // serves, and only after applying all committed entries. The map request then goes to the
+        // node that responded last. That is the leader, unless a concurrent call or an election
+        // intervenes, in which case the loop retries.
         for _ in 0..MAP_TRIES {
             self.ask(MetadataRequest::Status).await?;
             if self.read_map().await? {

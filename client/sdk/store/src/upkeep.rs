@@ -127,8 +127,9 @@ impl Client {
         Ok(files)
     }
 
-    /// Returns the time before which writes may be missing from a bucket. Returns 0 once this
-    /// user's `mirror` has completed a pass after that time.
+    /// Returns the time since which a bucket's history is continuous. Earlier writes may be missing
+    /// from the bucket. Returns 0 instead if the calling user's mirror named `mirror` has completed
+    /// a pass since that time.
     ///
     /// Internal and unstable.
     #[doc(hidden)]

@@ -450,8 +450,9 @@ impl ClientInner {
     }
 }
 
-/// Returns one piece for each slot that has no live piece. A moving slot lists its old disk, and then its new disk as
-/// missing until the move ends.
+/// Returns one piece for each slot that has no live piece. A slot that is moving between disks has
+/// an entry for each, and the new disk's is `Missing` until the move ends. Such a slot is not
+/// reported while its old disk's piece is live.
 fn absent_pieces(pieces: &[PieceView]) -> impl Iterator<Item = &PieceView> {
     let slots = pieces.chunk_by(|a, b| a.slot == b.slot);
     slots

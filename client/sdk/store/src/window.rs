@@ -12,7 +12,8 @@ use wmall_proto::NodeName;
 use wmall_transport::Target;
 use wmall_transport::progress::Progress;
 
-/// Time in which a node should be able to transfer a full window.
+/// The limit on bytes in flight for a node is what it can transfer in this time, at its recently
+/// measured speed.
 const WINDOW_DURATION: Duration = Duration::from_secs(2);
 const INITIAL_BYTES: u64 = 8 << 20;
 /// Transfers below this size bypass the window, so they never wait behind large transfers.

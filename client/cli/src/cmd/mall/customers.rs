@@ -45,7 +45,8 @@ pub(super) async fn show_rating(
     chain: &ChainClient,
     args: RatingArgs,
 ) -> Outcome {
-    // The last three fields below apply only to shops.
+    // `field_count` is the number of rating fields to print. A buyer gets only the first three,
+    // because the others apply only to shops.
     let (query, field_count) = match (args.shop, args.buyer) {
         (Some(shop), _) => (Query::ShopRating(shop.account(chain).await?), 6),
         (_, Some(buyer)) => (Query::BuyerRating(account_id_of(buyer)?), 3),

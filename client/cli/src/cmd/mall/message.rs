@@ -42,8 +42,11 @@ pub(crate) struct StaffArgs {
 }
 
 impl StaffArgs {
-    /// Returns the account whose mailbox to use. Given an address secret and an order but no
-    /// `--merchant`, that is the order's shop, unless `key` is the buyer's.
+    /// Returns the account whose mailbox to use: normally `--merchant`, or else the account of
+    /// `key`.
+    ///
+    /// If an address secret and an order are given without `--merchant`, the order decides: its
+    /// buyer gets their own mailbox, and anyone else gets the shop's.
     async fn mailbox_owner(
         &self,
         chain: &ChainClient,

@@ -96,7 +96,8 @@ pub(crate) enum ProviderCommand {
 }
 
 impl ReportSelectorArgs {
-    /// Returns the id of the selected report, which is the end of its period.
+    /// Returns the report id given on the command line, or else that of the provider's newest
+    /// report. A report's id is the time at which its period ends, in milliseconds.
     async fn resolve_id(&self, chain: &ChainClient, member: AccountId) -> Outcome<u64> {
         let all: Vec<ProviderReport> = chain
             .mall(Query::ProviderReports {

@@ -153,7 +153,8 @@ pub(crate) fn secondary_port(port: u16) -> u16 {
     port.checked_add(STEP).unwrap_or_else(|| port - STEP)
 }
 
-/// Copies the keys that a new identity replaces, with their certificates, into a subdirectory.
+/// Backs up the keys and certificates in the `identity` directory before a new identity overwrites
+/// them. The copies go into a `replaced-TIME` subdirectory.
 fn back_up_identity(identity: &std::path::Path) -> Result<(), Failure> {
     let backup_dir = identity.join(format!("replaced-{}", wmall_runtime::clock::now_ms()));
     for name in ["key.pem", "cert.pem", "ca.pem", "issuer.key", "issuer.pem"]

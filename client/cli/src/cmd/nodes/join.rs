@@ -147,7 +147,8 @@ impl JoiningNode {
     }
 }
 
-/// Returns the saved identity, if one exists and the token is for the same principal.
+/// Returns the identity saved in `identity_dir`, if there is one with this `name` and with the
+/// token's cluster and role.
 fn existing_identity(
     identity_dir: &Path,
     token: &JoinToken,
@@ -201,7 +202,8 @@ async fn enrol_user(
 
     match wmall_transport::join_again(identity_dir, token, name).await {
         Ok(_) => Ok("has joined, with a renewed certificate"),
-        // Provisioning scripts repeat the command long after its token has expired.
+        // Provisioning scripts rerun `user init` long after the join token has expired. That is not
+        // an error while the saved certificate is still valid.
         Err(JoinError::Refused(error))
             if error.code == ErrorCode::BadToken && !has_expired(&saved) =>
         {

@@ -228,7 +228,8 @@ async fn print_buckets(
     buckets: Vec<Bucket>,
 ) -> Result<(), Failure> {
     let topology = store.current_topology().await?;
-    // Asking for rights without permission would leave a denial in the audit log.
+    // Fetch the buckets' access rights only for an admin. A request without permission would leave
+    // a denial in the audit log.
     let is_operator = Identity::load(&context.client_config()?.identity_dir)
         .is_ok_and(|identity| identity.peer().role == wmall_proto::Role::Admin);
     let buckets = fetch_bucket_settings(store, buckets, is_operator).await?;

@@ -204,8 +204,9 @@ fn is_uneventful(summary: &MirrorSummary) -> bool {
     summary.copied + summary.updated + summary.removed + summary.newer + summary.failed == 0
 }
 
-/// Restores a chain's archive up to its last complete block. `mirrors` copy the permanent bucket
-/// and the `-short` bucket.
+/// Restores a chain's archive from a copy, up to the last block that the copy holds completely. The
+/// archive has two buckets: the first of `mirrors` restores the permanent bucket, and the second
+/// the bucket whose name ends in `-short`.
 async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], args: &MirrorArgs) -> Outcome {
     let ChainExtent {
         complete, highest, ..
@@ -278,8 +279,9 @@ fn failure_hint(summary: &MirrorSummary, args: &MirrorArgs) -> String {
             .into();
     }
 
-    // The destination's newer data may be a bad write. Copying it back to the source would replace
-    // the only good copy.
+    // Suggest copying data back only if the source has forgotten all of the destination's newer
+    // objects. Otherwise the newer data may be a bad write, and copying it back would replace the
+    // only good copy.
     if summary.forgotten < summary.newer {
         return "choose which data stays: `--if-newer keep` keeps the newer data of DEST, \
                 and `--if-newer replace` replaces it with the older data of SOURCE"

@@ -253,8 +253,8 @@ async fn accept(context: &Context, bucket: &BucketName) -> Result<(), Failure> {
         context.confirm(format!("the earlier keyring is kept as {}", kept.display()));
     }
 
-    // Loading the keys makes a reader save the new keyring. The error is ignored, because a client
-    // that is not a reader has nothing to save.
+    // As a side effect, `seal_keys` saves a local copy of the new keyring if this client is one of
+    // the bucket's readers. Any other client has nothing to save, so the error is ignored.
     let _ = store.seal_keys(bucket).await;
     store.close().await;
     Ok(())

@@ -8,7 +8,8 @@ use crate::cmd::chain::prelude::*;
 
 /// Pause between two passes of `relay --watch`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Pause after a pass with a failure. It is longer, because retries cost fees.
+/// Pause after a pass of `relay --watch` in which something failed. It is longer than
+/// `POLL_INTERVAL`, because retries cost transaction fees.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Debug, clap::Args)]
@@ -143,8 +144,8 @@ async fn relay_once(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Ou
         }
     }
 
-    // `follow_peer` comes last, because it needs the bridge to be connected on both chains, while a
-    // refund needs only one side.
+    // Call `follow_peer` only after relaying. It fails unless both chains have connected the
+    // bridge, and that must not block refunds, which need the bridge on only one chain.
     one.follow_peer(other, key).await?;
     other.follow_peer(one, key).await?;
     Ok(counts)
@@ -370,8 +371,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
     }
 }
 
-/// Returns this chain's side of a new bridge. Rejects vouchers if the peer has already connected
-/// with a different asset.
+/// Returns this chain's role in a new bridge: it either locks one of its own assets, or issues
+/// vouchers for an asset that the peer chain locks. In the second case, fails if the peer has
+/// already connected the bridge with a different asset.
 async fn side(
     chain: &ChainClient,
     peer: &ChainClient,

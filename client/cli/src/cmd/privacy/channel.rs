@@ -156,8 +156,8 @@ fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome 
     Ok(())
 }
 
-/// Sets up a new member's validator in `dir`, and writes its signed request for a seat to the file
-/// `ready`.
+/// Sets up a new channel member's validator in `dir`. Also writes the file `ready`, the validator's
+/// signed request to join the validator set, which the channel's council needs to add it.
 async fn join(
     context: &Context,
     genesis: &Path,

@@ -1,4 +1,5 @@
-//! `wmall credential`: weekly attributes from an issuer, and payments and polls under pseudonyms.
+//! `wmall credential`: anonymous credentials. An issuer certifies a holder's attributes for one
+//! week at a time, and the holder can then pay and vote under a pseudonym.
 
 use wmall_chain_runtime::credentials::{
     Act, Allowance, Issuer, Purpose, PurposeId, PurposeTerms, WeeklyCertificate, end_of_week,
@@ -377,8 +378,9 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
     )
 }
 
-/// Returns the chain client for a command. For a command that a session signs, the client proves
-/// that it holds the session key, so that a visitor's token is enough.
+/// Returns the chain client for a command. `enrol`, `vote` and `pay` are signed with a pseudonym's
+/// session key. For these, the client proves to validators that it holds that key, so it needs only
+/// a visitor's access token.
 fn client_for(context: &Context, command: &CredentialCommand) -> Outcome<ChainClient> {
     let chain = context.chain()?;
     let session = match command {

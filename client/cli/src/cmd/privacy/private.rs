@@ -204,8 +204,8 @@ impl CollectionSession {
         })
         .await?;
 
-        // Other members of an existing collection may run release 0.2.0, so their collection
-        // becomes immutable only with `--immutable`.
+        // Release 0.2.0 does not support immutable collections, and another member may still run
+        // it. So a collection with several members becomes immutable only with `--immutable`.
         if (immutable || self.chain.collection(&self.collection).await?.members.len() == 1)
             && self.store.supports_attributes().await?
         {
@@ -296,8 +296,8 @@ impl CollectionSession {
 
     async fn put(&self, context: &Context, content: &[u8]) -> Outcome {
         let records = self.records().await?;
-        // Plan a commitment with a random id first, so that nothing is stored if the chain would
-        // reject it.
+        // Before uploading, check that the chain would accept a `Commit`, so that a rejected record
+        // is never stored. The record's id is not known yet, so the check uses a random id.
         let commit = Act::Commit {
             collection: self.collection.clone(),
             id: wmall_runtime::random::bytes(),

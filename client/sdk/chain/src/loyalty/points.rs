@@ -86,8 +86,9 @@ impl ChainClient {
         })
     }
 
-    /// Returns a customer's card, proven. The card holds the customer's debt and, for a member
-    /// number, its balance and linked account.
+    /// Returns a customer's loyalty card for one merchant's points, proven. The card records the
+    /// points that the customer owes. If the customer is identified by a member number instead of
+    /// an account, the card also has the balance and any linked account.
     ///
     /// # Errors
     ///
@@ -137,8 +138,9 @@ impl ChainClient {
             .await
     }
 
-    /// Returns the POINT that depositing `units` of points in the basket would mint now,
-    /// unverified. With `redeem`, returns the cost of taking the points out instead.
+    /// Returns how much POINT would be minted now for depositing `units` of a merchant's points in
+    /// the basket, the pool of points that backs POINT. With `redeem`, returns instead how much
+    /// POINT it costs to take those points out. The result is unverified.
     ///
     /// # Errors
     ///
@@ -255,7 +257,8 @@ impl ChainClient {
             .await
     }
 
-    /// Returns the units of a customer's awards that are still pending.
+    /// Returns how many points have been awarded to a customer but are still pending, in the
+    /// asset's smallest unit. Always 0 before protocol 4.
     ///
     /// # Errors
     ///

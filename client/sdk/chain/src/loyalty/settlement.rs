@@ -14,7 +14,8 @@ use wmall_rbft::Zip215;
 
 use crate::ChainClient;
 
-/// A closed statement with its proof, which can be stored and verified offline.
+/// Proof of a merchant's settlement statement for a period that has ended. It can be stored and
+/// verified offline.
 #[derive(Debug, Clone, Encode, Decode)]
 pub struct StatementProof {
     member: u32,
@@ -79,7 +80,8 @@ impl StatementProof {
 }
 
 impl ChainClient {
-    /// Returns a merchant's deposit with its open statement, proven, or `None` if the merchant has not joined.
+    /// Returns a merchant's settlement deposit and its statement for the current period, proven.
+    /// Returns `None` if the merchant has not joined settlement.
     ///
     /// # Errors
     ///
@@ -108,8 +110,9 @@ impl ChainClient {
         .await
     }
 
-    /// Returns the proof of the points liability in a closed statement, if the statement closed
-    /// under protocol 4 or later.
+    /// Returns the proof of a merchant's liability for its outstanding points, as recorded in the
+    /// statement of a past settlement period. Returns `None` unless that statement closed under
+    /// protocol 4 or later.
     ///
     /// # Errors
     ///
@@ -129,8 +132,8 @@ impl ChainClient {
             .map(Some)
     }
 
-    /// Returns a merchant's points liability in the open statement, unverified. Always `None`
-    /// before protocol 4.
+    /// Returns a merchant's liability for its outstanding points in the current settlement period,
+    /// unverified. Always `None` before protocol 4.
     ///
     /// # Errors
     ///

@@ -41,7 +41,8 @@ pub struct Checkout {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct PricedOrder {
-    /// The goods and the limits. [`Self::action`] adds the delivery method and the coupon.
+    /// The goods to buy, with the buyer's limits: the highest total and the shortest return period
+    /// to accept. [`Self::action`] adds the delivery method and the coupon.
     pub purchase: Purchase,
     /// The shop, proven.
     pub shop: Shop,
@@ -129,8 +130,9 @@ impl ChainClient {
             reference,
         };
 
-        // A repeated order is not priced, because its goods may be off sale by now. The ledger
-        // compares only its lines.
+        // Skip pricing if an order with this reference was already placed, because its goods may be
+        // off sale by now. The ledger needs no prices to recognise the retry: it compares only the
+        // order lines.
         if !is_repeat {
             let (priced, quoted) = self
                 .draft_purchase_with(merchant, purchase.lines.clone(), choices.clone())

@@ -124,8 +124,9 @@ impl ChainClient {
         )))
     }
 
-    /// Drafts an order whose limits are the current total and the shortest return period, as one validator reports
-    /// them. Show both to the buyer.
+    /// Drafts an order from one validator's current offers. Sets `max_total` to the current total,
+    /// and `min_return_days` to the shortest return period among the goods. These values are
+    /// unverified, so show both to the buyer.
     ///
     /// # Errors
     ///

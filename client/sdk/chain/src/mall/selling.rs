@@ -161,7 +161,8 @@ impl ChainClient {
         }
     }
 
-    /// Returns the campaign of rewards in WMALL and its funds, unverified.
+    /// Returns the growth campaign, which pays rewards in WMALL, and the funds that it has. The
+    /// result is unverified.
     ///
     /// # Errors
     ///

@@ -24,13 +24,15 @@ use crate::send::{Acknowledged, SendFailure};
 pub enum SigningAs {
     /// The sender, the fee payer or the other side of a swap.
     Party,
-    /// A member of the council, whose own accounts the draft cannot charge. If no validator responds, the key must be
-    /// in the genesis.
+    /// A council member who approves a decision. The draft must not charge any of the member's own
+    /// accounts. If no validator responds with the current council, the key must be on the council
+    /// of the genesis.
     Council,
     /// Like [`Self::Council`], for a key that joined after the genesis. Membership is not checked
     /// if no validator responds.
     LaterCouncil,
-    /// The auditor of a hidden payment, whose own accounts the draft cannot charge.
+    /// The auditor who approves a hidden payment. The draft must not charge any of the auditor's
+    /// own accounts.
     Auditor,
 }
 

@@ -64,8 +64,8 @@ impl ChainClient {
 }
 
 impl<'a> Planner<'a> {
-    /// Sets the sponsor: a second signer that pays the fee, and whose permit covers the transaction
-    /// on a restricted chain.
+    /// Sets the sponsor: a second signer that pays the fee. On a restricted chain, where
+    /// transactions need a permit, the sponsor's permit is used.
     #[must_use]
     pub fn sponsor(self, sponsor: Option<&'a KeyFile>) -> Self {
         Self {

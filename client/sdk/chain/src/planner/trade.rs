@@ -10,7 +10,8 @@ use wmall_ledger::{AccountId, Body, ModuleParameter};
 
 use crate::ChainClient;
 
-/// How much worse than its quote a trade in points may be, unless the trader chooses otherwise.
+/// The default slippage for trades in points: by how many basis points the cost may exceed the
+/// quote, or the proceeds fall short of it.
 pub const DEFAULT_SLIPPAGE_BPS: u16 = 50;
 
 /// A trade at a posted price. Each account is the merchant whose points are traded.
@@ -24,9 +25,9 @@ pub enum Trade {
     Buy(AccountId),
     /// Sells points of `from` for points of `to`.
     Convert { from: AccountId, to: AccountId },
-    /// Puts points into the basket, for POINT.
+    /// Deposits points in the basket that backs POINT, and receives newly minted POINT.
     Mint(AccountId),
-    /// Takes points out of the basket, for POINT.
+    /// Pays POINT to take points out of the basket that backs POINT.
     Redeem(AccountId),
     /// Buys WMALL from the treasury, or sells WMALL to it.
     Treasury(Side),
@@ -47,7 +48,8 @@ impl Trade {
         }
     }
 
-    /// Returns the action for this many units of the points, or of WMALL.
+    /// Builds the transaction body that trades `units` of the merchant's points, or of WMALL for a
+    /// treasury trade. `limit` is the highest cost or the lowest proceeds to accept.
     pub fn body(self, units: u64, limit: u64, reference: String) -> Body {
         match self {
             Self::Sell(merchant) => exchange::Act::Sell {
@@ -100,8 +102,9 @@ impl Trade {
 impl ChainClient {
     /// Returns what a trade of `units` costs or yields now, without a proof.
     ///
-    /// If the treasury has no price, this returns a quote that no trade can meet. The planner then
-    /// reports the cause, and a retry of an executed trade still finds the original result.
+    /// If the treasury has no price for WMALL, this does not fail, but returns an impossible quote:
+    /// a cost of 0, or proceeds of `u64::MAX`. The caller can then still plan the trade. Planning
+    /// reports why a new trade is rejected, and finds the original result if the trade is a retry.
     ///
     /// # Errors
     ///

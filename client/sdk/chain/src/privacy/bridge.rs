@@ -103,8 +103,9 @@ impl ChainClient {
         }
 
         let ((certified, _), _) = peer.newest_entry(&PEERS.key(&[0; 32])).await?;
-        // An idle peer has no block in its new epoch yet, so also submit the checkpoint that ended
-        // the old epoch.
+        // If the peer's newest checkpoint ends an epoch, the peer has changed validators but made
+        // no block since. Submit that checkpoint too, so that this chain learns of the new
+        // validators.
         if self.follow_peer_to_epoch(peer, key, &certified).await?
             && certified.is_last_of_its_epoch()
         {
@@ -137,8 +138,9 @@ impl ChainClient {
             .iter()
             .filter(|end| (known_epoch..epoch).contains(&end.checkpoint.epoch.0))
         {
-            // The result code is ignored, because the action fails if another relay was faster. Any
-            // other failure shows in the next step.
+            // Ignore the result code: the action fails harmlessly if another relay has already
+            // submitted this checkpoint. Any other failure shows later, when a proof from the new
+            // epoch is rejected.
             self.act(
                 key,
                 Act::Follow {
@@ -182,7 +184,8 @@ impl ChainClient {
             return Ok(proven);
         }
 
-        // The verifier already expects the next epoch, in which this idle chain has no block yet.
+        // `verifier` already trusts only this chain's next validator set, which has not signed a
+        // block yet. Force a block, and prove the entry against it.
         self.force_new_block(key).await?;
         self.newest_entry(entry).await
     }
@@ -274,7 +277,8 @@ impl ChainClient {
         })
     }
 
-    /// Returns the ids that a bridge uses, and whether it is paused.
+    /// Returns the state of the bridge to the chain `peer`: the chain ids that it uses for both
+    /// ends, and whether it is paused.
     ///
     /// # Errors
     ///

@@ -104,7 +104,8 @@ impl ChainClient {
             .ok_or_else(not_found)
     }
 
-    /// Returns a purpose with its votes, verified by a proof.
+    /// Returns a purpose and its vote counts, verified by a proof. A purpose is a context, such as
+    /// a shop's offer or a poll, in which each credential holder has one pseudonym.
     ///
     /// # Errors
     ///
@@ -203,8 +204,10 @@ impl ChainClient {
         })
     }
 
-    /// Recovers a holder's credential from its key and the chain. The validator learns who asked, so do this well before
-    /// enrolling.
+    /// Rebuilds a holder's credential file from the holder's key and the data on the chain.
+    ///
+    /// The validator sees which account made this request. Call it well before enrolling, so that
+    /// the timing does not link the account to its pseudonym.
     ///
     /// # Errors
     ///
@@ -288,8 +291,8 @@ impl ChainClient {
 
         let credential = file.credential(certificate);
         let context = purpose.context(&file.chain);
-        // A trial proof gives the pseudonym and the proof's length. `prover` makes the real proof
-        // later.
+        // Make a throwaway proof, only to learn the pseudonym and the length of a proof. The real
+        // proof must be bound to the transaction, so `prover` makes it later.
         let (pseudonym, sample) = credential
             .show(&[0; 32], &context, &disclosed)
             .map_err(refused)?;

@@ -1,6 +1,8 @@
 //! Hidden amounts: finds an account's notes, and builds and audits the actions that move them.
 //!
-//! Each note carries its opening, encrypted to its owner. A wallet therefore keeps nothing but its seed.
+//! A note is a commitment to a hidden amount. It carries its opening (the amount and the blinding
+//! seed), encrypted to the note's owner. A wallet can therefore recover its notes from the chain,
+//! and stores only its key's seed.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -92,7 +94,8 @@ fn unseal_opening(key: &KeyFile, commitment: &[u8; 32], sealed: &[u8]) -> Option
     .filter(|opening| opening.commitment() == *commitment)
 }
 
-/// Chooses the largest notes that cover `units`, and as many empty ones as fit. Returns them with the change.
+/// Chooses the notes to spend, largest first, until their sum reaches `units`. Notes with a zero
+/// amount fill any remaining inputs, up to `MAX_INPUTS`. Returns the notes and the change.
 fn select_input_notes(
     mut notes: Vec<OwnNote>,
     units: u64,
@@ -146,8 +149,8 @@ fn seed_for_change(random: [u8; 20], paid: u64) -> [u8; 32] {
 }
 
 impl ChainClient {
-    /// Returns whether `first`, the first use of a reference, was the same payment. Returns `None`
-    /// if the hidden amounts cannot be compared.
+    /// Returns whether this hidden payment is a retry of `first`, the earlier transaction with the
+    /// same reference. Returns `None` if their hidden amounts cannot be compared.
     pub async fn is_same_hidden(
         &self,
         key: &KeyFile,
@@ -191,8 +194,8 @@ impl ChainClient {
 
         let seed = unseal_opening(key, &change.commitment, &change.for_owner)?.seed;
         let expected = seed_for_change(*seed.first_chunk()?, units);
-        // The first 24 bytes are the random part and the format mark. If they differ, the seed
-        // holds no amount.
+        // `seed_for_change` writes 20 random bytes and then a 4-byte format marker. If the marker
+        // differs, the seed was made in another way, and says nothing about the amount.
         (seed[..24] == expected[..24]).then_some(seed == expected)
     }
 
@@ -245,7 +248,8 @@ impl ChainClient {
                 ))
             });
 
-            // Anyone can encrypt an opening, so only the state shows that a note exists.
+            // A validator could invent a note and encrypt it to this account, so being able to
+            // decrypt a note proves nothing. Check each note against the proven state.
             let prove = async |(Opening { units, seed }, note): (Opening, HiddenNote)| {
                 let stored = self
                     .table_entry(&NOTES, &note_position(&owner, note.id))

@@ -35,13 +35,16 @@ pub const MAX_PRIVATE_BYTES: u64 = 64 << 20;
 const MAX_OVERHEAD: u64 = 1 << 20;
 const MAGIC: &[u8] = b"wmall disclosure 1\n";
 
-/// Name of the attribute with the wrapped key. It is not valid in HTTP, so no gateway sends it.
+/// Name of the object attribute that holds the file's key, encrypted to the collection's members.
+/// The name is not a valid HTTP header name, so gateways never expose the attribute.
 const WRAPPED_KEY_ATTRIBUTE: &str = "wmall record key";
-/// Name of the marker object, whose presence means that new files are encrypted directly to the
-/// owner only.
+/// Name of the object that marks a collection as immutable. While it exists, new files are
+/// encrypted only to the owner, and other members get the file's key from an attribute. Such files
+/// need no rewriting when the members change.
 const IMMUTABLE_MARKER: &str = "immutable";
 
-/// Why the records' keys are passed to the members again.
+/// The reason for updating who can decrypt a collection's records. It determines which files must
+/// be rewritten.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Regrant {
@@ -58,8 +61,8 @@ pub enum Regrant {
 struct Audience {
     /// The members, the owner first.
     readers: Vec<ReaderId>,
-    /// How many of the first `readers` a file is encrypted to directly. The rest use the wrapped
-    /// key.
+    /// A file is encrypted directly to this many entries at the start of `readers`. The other
+    /// readers get the file's key from the object's attributes.
     direct_readers: usize,
     /// Whether the store can hold wrapped keys.
     supports_wrapped_keys: bool,
@@ -405,8 +408,9 @@ impl<'a> PrivateRecords<'a> {
         }
     }
 
-    /// Returns the id of this chain and of each predecessor, paired with the commitment to `plain`
-    /// (salt and content) on that chain.
+    /// Computes the commitment that a record would have on this chain and on each of its
+    /// predecessors. Yields pairs of chain id and commitment. `plain` is the record's salt followed
+    /// by its content.
     fn commitments(
         &self,
         author: &AccountId,

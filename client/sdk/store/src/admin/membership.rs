@@ -33,8 +33,9 @@ impl Client {
         for _ in 0..RETRIES {
             let started = std::time::Instant::now();
             match self.change_membership(command.clone()).await {
-                // Progress can keep a call alive past its timeout. Such a call has no time left to
-                // try a new leader, so retry here.
+                // A call may outlast its timeout while the new member keeps making progress. If the
+                // leader then changes, the call has no time left to retry with the new leader by
+                // itself, so wait for the election and retry here.
                 Err(why)
                     if started.elapsed() > MEMBER_TIMEOUT
                         && why.code().is_transient()

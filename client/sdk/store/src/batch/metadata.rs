@@ -13,8 +13,8 @@ use crate::combiner::{Caller, Combiner, JoinOutcome};
 use crate::queues::{BucketAndName, ResolveResult, WriteAttempt};
 use crate::store::{ClientInner, WaitGuard, unexpected};
 
-/// Timeout for a batch, unless half of the client's timeout is shorter. The rest of the time is left for single
-/// calls.
+/// Timeout for a batch of metadata requests. It is further capped at half of the client's timeout,
+/// which leaves time to retry the items individually.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl ClientInner {
@@ -63,7 +63,8 @@ impl ClientInner {
         name: &ObjectName,
         with_attributes: bool,
     ) -> Result<ResolvedObject, RpcError> {
-        // Start the wait now, so that a single call after a failed batch shares its timeout.
+        // Calling `deadline` starts the timeout now, so that the batch and any individual retry
+        // after it share one time limit.
         self.deadline();
         let _ends_wait = WaitGuard(self);
 
@@ -114,7 +115,8 @@ impl ClientInner {
             };
         }
 
-        // Start the wait now, so that a single call after a failed batch shares its timeout.
+        // Calling `deadline` starts the timeout now, so that the batch and any individual retry
+        // after it share one time limit.
         self.deadline();
         let _ends_wait = WaitGuard(self);
         let joined = match with_parts {
@@ -149,8 +151,8 @@ impl ClientInner {
     }
 }
 
-/// Returns whether a result is final: a success, or an error that another member or a later attempt
-/// would also return.
+/// Returns whether a result needs no retry: it is a success, or an error that another metadata node
+/// or a later attempt would also return.
 fn is_final<T>(result: &Result<T, RpcError>) -> bool {
     !result.as_ref().is_err_and(|error| error.code.is_own_view())
 }
@@ -167,7 +169,8 @@ async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, Caller<WriteAtt
                 });
             }
         }
-        // The batch was rejected before any item ran.
+        // The batch was rejected before any write ran. Dropping the callers without a reply makes
+        // each send its write individually.
         Err(error) if matches!(error.code, ErrorCode::NotLeader | ErrorCode::Unsupported) => {}
         _ => callers
             .into_iter()
@@ -238,7 +241,9 @@ fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
         .queues
         .expect_after_lookups(queue, lookups.len(), small.count(), started.elapsed());
 
-    // A single lookup returns a longer chunk list atomically with the name, before the file can be deleted.
+    // A batched lookup may return only the start of a chunk list. Repeat such a lookup
+    // individually, which returns more of the list together with the name. Fetching the rest later
+    // could fail if the file is deleted in between.
     let is_truncated =
         |found: &ResolvedObject| (found.file.chunks.len() as u64) < found.file.record.chunk_count();
     for (caller, result) in lookups {

@@ -17,7 +17,8 @@ use crate::store::ClientInner;
 
 /// Timeout for asking whether the cluster accepts batches.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the cluster's answer is trusted. It changes with an upgrade, or with a restore of older metadata.
+/// How long to cache whether the cluster accepts batches. That can change with an upgrade, or with
+/// a restore of older metadata.
 const PROBE_EVERY: Duration = Duration::from_secs(60);
 /// How long batching stays off after an inconclusive probe.
 const PROBE_RETRY: Duration = Duration::from_secs(2);

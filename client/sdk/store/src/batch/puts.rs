@@ -68,7 +68,8 @@ async fn send_puts(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<BatchPu
         });
     }
 
-    // A chunk that waits for every slot must not hold up those that need only a quorum.
+    // Batch the chunks with `Ack::All` separately, so that waiting for all their disks does not
+    // delay the chunks that need only a write quorum.
     let (all, quorum) = placed
         .into_iter()
         .partition(|chunk| chunk.put.ack == Ack::All);
@@ -82,8 +83,9 @@ async fn send_puts(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<BatchPu
     .await;
 }
 
-/// Splits chunks into few groups, each with a node that has a slot for all its chunks. That slot is moved to the
-/// front of each chunk's list. Chunks without a responsive slot are dropped.
+/// Splits chunks into few groups, such that one data node is in the replica set of every chunk in a
+/// group. That node is the group's primary, and its slot is moved to the front of each chunk's
+/// `slots`. Chunks without a responsive slot are dropped.
 fn group_by_primary(endpoint: &Endpoint, mut rest: Vec<PlacedChunk>) -> Vec<Vec<PlacedChunk>> {
     let mut groups = Vec::new();
     loop {
@@ -92,7 +94,8 @@ fn group_by_primary(endpoint: &Endpoint, mut rest: Vec<PlacedChunk>) -> Vec<Vec<
             .flat_map(|chunk| &chunk.slots)
             .for_each(|s| *counts.entry(&s.target.node).or_default() += 1);
 
-        // Choose among the slots of one chunk, whose order depends on its hash. That spreads ties over the nodes.
+        // Choose the primary from the first remaining chunk's replica set. The order of that set
+        // depends on the chunk's hash, so equally good nodes are chosen about equally often.
         let candidates = rest
             .iter()
             .map(|chunk| &chunk.slots)

@@ -98,14 +98,16 @@ async fn send_reads(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes
         chunks.push(deliver(read, pieces.collect(), allowance, caller));
     }
 
-    // The single reads that follow a failure decide whether the node is down, slow or corrupt.
+    // Errors are ignored here. A chunk that fails is read again individually, and that read records
+    // whether the node is down, slow or corrupt.
     let reads = groups
         .into_iter()
         .map(|(target, group)| progress::timeout(TIMEOUT, read_group(&store, target, group)));
     join(join_all(reads), join_all(chunks)).await;
 }
 
-/// Waits for a chunk's pieces. Gives up on a shard that is much later than the others, because a single read can hedge.
+/// Waits for all pieces of a chunk. Returns `None` if one fails or is much later than the others.
+/// The chunk is then read individually, which can use another shard instead.
 async fn collect_pieces(
     awaited: Vec<oneshot::Receiver<Vec<u8>>>,
     allowance: Duration,

@@ -22,9 +22,11 @@ use crate::store::ClientInner;
 
 /// How long a read from one slot may make no progress.
 pub(super) const SLOT_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a chunk is retried, not counting time in which this process was suspended. One round
-/// over the slots counts for at most half of this deadline, so that a slow link still allows a
-/// retry.
+/// How long to keep retrying the read of a chunk, not counting time in which this process was
+/// suspended.
+///
+/// However long one attempt over all the chunk's disks takes, it uses up at most half of this time.
+/// A slow link therefore still gets a retry.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 /// Delay between rounds over all slots.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -96,7 +98,8 @@ impl ClientInner {
 
         loop {
             let round_start = self.running_clock.now();
-            // Retrying cannot help a caller who gets no grant.
+            // Fail at once if the read grant is permanently denied, because retrying the data nodes
+            // cannot help.
             if let Some(error) = self
                 .pass(origin)
                 .await
@@ -226,7 +229,8 @@ impl ClientInner {
     ) -> Result<Vec<Bytes>, RpcError> {
         let reading =
             Box::pin(self.with_pass(wanted.origin, |pass| self.read_timed(slot, wanted, pass)));
-        // Within a site, bypass the download window: waiting for it could exceed the hedge delay.
+        // If the node is at this client's site, skip the limit on bytes in flight. Waiting for that
+        // limit could take longer than the hedge delay, and trigger a needless second read.
         if self.endpoint.allowance([&slot.target]).is_zero() {
             return reading.await;
         }

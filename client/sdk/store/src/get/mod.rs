@@ -288,7 +288,7 @@ impl Client {
 }
 
 impl ClientInner {
-    /// Reads from any member, and asks the leader if that member does not have the record yet.
+    /// Reads from any metadata node. That node may lag, so a `NotFound` is retried at the leader.
     pub(crate) async fn read_existing(&self, query: Query) -> Result<QueryReply, RpcError> {
         match self.read_stale(query.clone()).await {
             Err(error) if error.code == ErrorCode::NotFound => self.read(query).await,

@@ -1,7 +1,9 @@
 //! Reads a file from the data nodes alone, after a metadata restore has lost its record.
 //!
-//! The pieces stay on the disks while deletion is held. The caller supplies the manifest, and every chunk is
-//! verified against it. The restored map may predate a rebalance, so all disks are tried after the mapped ones.
+//! Deletion is suspended after a restore, so the file's pieces are still on the disks. The caller
+//! supplies the manifest, and every chunk is verified against it. Pieces may have moved since the
+//! restored cluster map was saved, so if the disks that it names lack a chunk, all disks are
+//! searched.
 
 use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt};

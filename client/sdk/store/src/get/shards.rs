@@ -1,8 +1,9 @@
 //! Reads a chunk from its Reed-Solomon shards.
 //!
-//! The first `data` shards concatenate to the chunk. If they all arrive, they are hashed together and no
-//! metadata is needed. If one is slow, missing or corrupt, the client fetches the shard digests once,
-//! verifies each shard, and reconstructs the rest. In both cases the result must match the chunk's hash.
+//! The data shards, without the parity shards, concatenate to the chunk. If they all arrive, they
+//! are hashed together and no metadata is needed. If one is slow, missing or corrupt, the client
+//! fetches the shard digests once, verifies each shard, and reconstructs the rest. In both cases
+//! the result must match the chunk's hash.
 
 use std::sync::Arc;
 
@@ -34,7 +35,8 @@ struct ShardRead {
     source_disks: Vec<Option<DiskId>>,
     /// The shard digests, indexed by slot. Fetched only when needed.
     digests: Option<Vec<PieceDigest>>,
-    /// Set once reconstruction with shards of unknown digest has failed the chunk's hash.
+    /// Whether to reject shards for which the metadata has no digest. Set once a chunk
+    /// reconstructed from such shards has failed its hash check.
     distrusts_unknown_digests: bool,
 }
 
@@ -71,8 +73,8 @@ impl ShardRead {
         (hasher.finish() == self.chunk.0).then_some(out)
     }
 
-    /// Drops pieces whose bytes don't match their digests, and returns their slots. Keeps pieces with an
-    /// unknown digest until the chunk's own hash has failed with them (`doubted`).
+    /// Drops the shards that do not match their digests, and returns their slots. A shard whose
+    /// digest is unknown is kept, unless `distrusts_unknown_digests` is set.
     fn drop_corrupt_shards(&mut self, digests: &[PieceDigest]) -> Vec<u8> {
         let mut wrong = Vec::new();
         for (slot, piece) in self.pieces.iter_mut().enumerate() {
@@ -275,7 +277,9 @@ impl ClientInner {
                 shard_read.digests = Some(digests);
                 Ok(None)
             }
-            // A faulty writer has committed the digest of a wrong shard.
+            // The shards match their recorded digests but do not yield the chunk, so the uploader
+            // must have stored a wrong shard. Read all shards, and decode them without relying on
+            // the digests.
             Err(error) if error.code == ErrorCode::Corrupt => {
                 let &mut ShardRead {
                     scheme,

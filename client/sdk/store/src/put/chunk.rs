@@ -18,8 +18,11 @@ use crate::map::SlotTarget;
 use crate::queues::{PUT_TIMEOUT, SmallPut};
 use crate::store::{ClientInner, unexpected};
 
-/// How long a chunk is retried, not counting time in which this process was suspended. One attempt
-/// counts for at most [`PUT_TIMEOUT`], so that a slow link still allows retries.
+/// How long to keep retrying the upload of a chunk, not counting time in which this process was
+/// suspended.
+///
+/// However long one attempt takes, it uses up at most [`PUT_TIMEOUT`] of this time. A slow link
+/// therefore still gets retries.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -77,8 +80,9 @@ impl ChunkPut {
                 self.store.direct_shards.record_mismatch();
             }
 
-            // Shard receipts must be signed individually, without batch paths, or a commit of many chunks might not fit in
-            // one message.
+            // A receipt that was signed as part of a batch is larger, because it carries a Merkle
+            // path. For a shard, accept that form only if this is the commit's only chunk. A commit
+            // of many chunks might otherwise not fit in one message.
             let fits = digests.is_empty() || receipts.is_only_chunk || signed.signature.is_single();
             if digest_matches && fits {
                 receipts.slots.insert(slot, signed.into_proof());
@@ -299,7 +303,8 @@ impl ChunkPut {
         Ok(())
     }
 
-    /// Sends a put within the node's window. After a failure, the slot is tried last for a while.
+    /// Sends a put request once it fits within the limit on bytes in flight to the node. After a
+    /// failure, the node or its disk is tried last for a while.
     pub(super) async fn send(
         &self,
         to: &SlotTarget,

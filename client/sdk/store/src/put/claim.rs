@@ -1,9 +1,10 @@
 //! Avoids sending a chunk that the cluster already stores.
 //!
-//! A committed chunk is claimed in the commit, without receipts. A chunk that an interrupted upload
-//! left on the data nodes is unknown to the metadata, so each of its slots is asked for a new
+//! To *claim* a chunk is to include it in a file without sending its bytes. A chunk that is already
+//! committed is just listed in the new commit, without receipts. A chunk that an interrupted upload
+//! left on the data nodes is unknown to the metadata, so each of its disks is asked for a new
 //! receipt. While read grants are enforced, a user who may not read every bucket has to ask the
-//! slots for committed chunks too.
+//! disks for committed chunks too.
 
 use std::time::Duration;
 
@@ -123,8 +124,9 @@ impl ChunkPut {
         let plain = DataRequest::ClaimPiece(request.clone()).into();
         let mut response = endpoint.call(&slot.target, &plain, CLAIM_TIMEOUT).await;
 
-        // A node that enforces read grants demands a proof of possession, but only for a piece that
-        // it stores. No proof is therefore computed for a new chunk.
+        // A node that enforces read grants denies the claim until the client proves that it has the
+        // piece's bytes. It does so only if it stores the piece, so waiting for the denial avoids
+        // computing proofs for new chunks.
         if response
             .as_ref()
             .is_err_and(|error| error.code == ErrorCode::Denied)

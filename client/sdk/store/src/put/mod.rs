@@ -152,8 +152,8 @@ impl Client {
             .seek(std::io::SeekFrom::Start(start))
             .await
             .map_err(failed)?;
-        // Reuse the upload id, so that this pass's parts replace the earlier ones and count only once against
-        // quotas.
+        // Reuse the upload id, so that the partial commits of this second attempt replace those of
+        // the first, and count only once against quotas.
         self.put_all(reader, options, upload).await
     }
 

@@ -15,7 +15,8 @@ use wmall_transport::progress::{Progress, STRAGGLER_GRACE, inherit};
 use super::chunk::{ChunkPut, Receipts};
 use crate::map::SlotTarget;
 
-/// Why a chunk goes to a primary instead.
+/// Why a chunk's shards were not sent directly to their nodes. The whole chunk is then sent to a
+/// primary data node instead.
 enum NotSent {
     /// This client, the pool or the network is not suited to direct shards.
     Unsuitable,
@@ -117,7 +118,8 @@ impl ChunkPut {
             }
         }
 
-        // Late shards continue in the background, so that their repair finds them already stored.
+        // Let unfinished shard uploads continue in the background. They have no receipt in the
+        // commit, so they get repair tickets, but the repair then finds them already stored.
         running.detach_all();
         Ok(receipts)
     }
@@ -131,7 +133,8 @@ impl ChunkPut {
             return Err(NotSent::Unsuitable);
         }
 
-        // The shards together are larger than the chunk, which matters between sites.
+        // Send shards directly only within a site. Together they are larger than the chunk, which
+        // costs too much on links between sites.
         let targets = || slots.iter().map(|slot| &slot.target);
         if !store.endpoint.have_coded_paths(targets())
             || !store.endpoint.allowance(targets()).is_zero()

@@ -41,7 +41,8 @@ pub(super) struct Upload {
     /// Whether chunks that the cluster already stores may be claimed instead of sent.
     may_claim: bool,
     claimed_chunks: u64,
-    /// Set when a part was rejected because a claimed chunk has to be sent after all.
+    /// Set when a partial commit was rejected because a chunk that was skipped as already stored
+    /// has to be sent after all.
     must_resend: bool,
     /// Limits the bytes in flight, with one permit per byte.
     window: Arc<Semaphore>,
@@ -60,7 +61,8 @@ pub(super) struct Upload {
     pub(super) content_size: Option<u64>,
     /// The keys of a sealed bucket.
     pub(super) keys: Option<SealKeys>,
-    /// Set to commit the file as a version.
+    /// The tags, lock and part list of the object. If set, the file is committed as an object
+    /// version with these properties.
     pub(super) properties: Option<Box<Properties>>,
 }
 
@@ -263,7 +265,9 @@ impl Upload {
         Ok(())
     }
 
-    /// Commits each part whose chunks are all durable. Always leaves at least one chunk for the final commit.
+    /// Commits a large file incrementally. Each run of `MAX_CHUNKS_PER_COMMIT` consecutive chunks
+    /// forms a part, which is committed once all its chunks are durable. Always leaves at least one
+    /// chunk for the final commit.
     async fn commit_full_parts(&mut self) -> Result<(), ClientError> {
         while self.done.len() > MAX_CHUNKS_PER_COMMIT {
             let first = self.committed_parts as usize * MAX_CHUNKS_PER_COMMIT;
@@ -378,8 +382,9 @@ impl Upload {
         ))
     }
 
-    /// Adds the attributes that depend on the file's id: the default ETag, and the binding of a
-    /// sealed object. Encrypts the attributes if the bucket is sealed.
+    /// Adds the attributes that depend on the file's id: the default ETag and, in a sealed bucket,
+    /// the MAC that binds the content to the object's name. Encrypts the attributes if the bucket
+    /// is sealed.
     fn complete_attributes(&mut self, options: &PutOptions, file: FileId) -> Result<(), RpcError> {
         if self.keys.as_ref().is_some_and(SealKeys::binds) {
             self.annotation

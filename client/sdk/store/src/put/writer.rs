@@ -190,9 +190,13 @@ impl ObjectWriter {
         self.upload.append(&mut self.chunker, stored).await
     }
 
-    /// Appends the leading chunks of a stored file that can be shared without moving their bytes, and returns their
-    /// total size. The caller writes the rest. A short last chunk is shared only if the file `is_last`, after which
-    /// nothing may be appended. The file must not be sealed, and an object of a sealed bucket shares nothing.
+    /// Appends as much of a stored file as possible by reusing its chunks, without transferring
+    /// their bytes. Returns the number of bytes appended. The caller must write the rest of the
+    /// file itself.
+    ///
+    /// The file's last chunk, if it is not full, is reused only with `is_last`, after which nothing
+    /// more may be appended. The file must not be sealed. Nothing is reused if the new object is in
+    /// a sealed bucket.
     ///
     /// # Errors
     ///

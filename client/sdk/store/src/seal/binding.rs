@@ -13,7 +13,8 @@ use super::keys::{ID_BYTES, SealKey, SealKeys};
 /// sends or accepts it.
 const BINDING_HEADER: &str = "wmall binding";
 
-/// The object, or the part of a multipart upload, that a binding authenticates.
+/// Identifies an object, or a part of a multipart upload, for its binding: the MAC that ties sealed
+/// content to its bucket and name.
 #[derive(Clone, Copy)]
 pub(crate) struct BindingSubject<'a> {
     pub(crate) bucket: &'a BucketName,
@@ -102,8 +103,9 @@ impl SealKeys {
 
     /// Returns the keys that may decrypt an object or a part, given the attributes that this client read for it.
     pub fn for_object(self, attributes: Option<&Attributes>) -> Self {
-        // A removed reader still knows earlier keys, so a binding authenticates only content that
-        // was sealed with the same key as the binding.
+        // If the object has a valid binding (a MAC of its name and content), allow only the key
+        // that made it. A removed reader still knows earlier keys, and could otherwise use one to
+        // forge a binding for newer content.
         let bound =
             attributes.and_then(|attributes| self.only(attributes.header(BINDING_HEADER)?).ok());
         bound.unwrap_or_else(|| self.without_binding())

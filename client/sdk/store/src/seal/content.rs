@@ -148,7 +148,8 @@ pub struct Sealer {
 }
 
 impl Sealer {
-    /// Continues at a stored offset, which must be a multiple of [`SEGMENT`]. Returns the offset in the content.
+    /// Moves to the offset `stored` in the encrypted file, which must be a multiple of [`SEGMENT`].
+    /// Returns the matching plaintext offset, from which the caller must supply content next.
     pub fn seek(&mut self, stored: u64) -> u64 {
         self.number = stored / SEGMENT as u64;
         self.sealed_len = self.buffer.len();

@@ -26,7 +26,8 @@ fn each_stanza(file: &[u8], visit: impl Fn(&Stanza)) {
         visit(stanza);
         None
     });
-    // No stanza matches, so this always fails.
+    // Attempt a decryption only to make `age` visit every stanza. The visitor never returns a key,
+    // so the attempt always fails.
     let _ = Decryptor::new_buffered(file).map(|file| file.decrypt([&visitor as _].into_iter()));
 }
 

@@ -1,4 +1,5 @@
-//! The keys of sealed content, and which of them may decrypt an object that has no binding.
+//! The keys of sealed content, and which of them may decrypt an object that has no *binding*: the
+//! MAC that ties an object's content to its name.
 //!
 //! Release 0.2.0 seals with a keyring's last secret, and writes no binding. Each secret is
 //! therefore preceded by a *bound twin*: a secret derived from it, with which later releases seal.
@@ -16,13 +17,15 @@ pub(crate) const ID_BYTES: usize = 8;
 
 pub(super) type KeyId = [u8; ID_BYTES];
 
-/// Derives the bound twin of `secret`, a key whose content must have a binding.
+/// Derives a second key from `secret`, called its bound twin. Content sealed with the twin is
+/// accepted only with a binding, the MAC that ties it to its object name.
 pub(crate) fn bound_twin(secret: &[u8; 32]) -> [u8; 32] {
     blake3::derive_key("wmall 2026 bound key v1", secret)
 }
 
-/// Derives the marker of a strict keyring. If it follows `secret` in a keyring, every key requires
-/// a binding.
+/// Derives the value that marks a keyring as strict when it directly follows `secret` in the list
+/// of secrets. With a strict keyring, readers reject every object that is not bound to its name,
+/// whichever key sealed it.
 pub(crate) fn strict_mark(secret: &[u8; 32]) -> [u8; 32] {
     blake3::derive_key("wmall 2026 strict keyring v1", secret)
 }
@@ -59,7 +62,8 @@ impl SealKeys {
             }
         }));
 
-        // Move each bound twin after its secret, so that the newest twin becomes the current key.
+        // A keyring lists each derived key (see `bound_twin`) before the secret that it comes from.
+        // Swap each such pair, so that the newest derived key comes last and encrypts new content.
         for at in (1..secrets.len()).filter(|at| secrets[at - 1] == bound_twin(&secrets[*at])) {
             keys.swap(at - 1, at);
             keys[at].needs_binding = true;
@@ -81,7 +85,8 @@ impl SealKeys {
         self.keys.iter().map(|key| key.id).collect()
     }
 
-    /// Returns whether readers detect that an object under the current key was swapped or spliced.
+    /// Returns whether objects sealed with the current key are bound to their names. Readers then
+    /// detect content that was swapped with another object's, or spliced together from several.
     pub fn binds(&self) -> bool {
         self.keys.last().is_some_and(|key| key.needs_binding)
     }

@@ -15,7 +15,8 @@ const MIN_OPEN_FILES: u64 = 65_536;
 const MIN_SOCKET_BUFFER: u64 = 8 << 20;
 /// Sync latency above which the disk slows down every upload.
 const SLOW_SYNC: Duration = Duration::from_millis(20);
-/// Sync latency that no real disk achieves. A faster sync only reached a cache or memory.
+/// No real disk syncs faster than this. If a sync takes less time, the data only reached a cache or
+/// memory.
 const IMPOSSIBLE_SYNC: Duration = Duration::from_micros(5);
 const MIN_FREE_BYTES: u64 = 20 << 30;
 const MAX_CLOCK_SKEW_MS: u64 = 1_000;
@@ -116,7 +117,8 @@ const fn poor_if(is_poor: bool) -> Verdict {
     }
 }
 
-/// Warns about a link that is broken, or clearly worse than the install guide requires.
+/// Checks one network link. Warns if it has no connection, a round trip above 400 ms, or more than
+/// 10% packet loss. These thresholds are well beyond what the install guide allows.
 pub(super) fn evaluate_link(Link { from, to, path }: &Link) -> Check {
     let is_poor =
         path.is_none_or(|path| path.recent_round_trip_us > 400_000 || path.loss_ppm > 100_000);

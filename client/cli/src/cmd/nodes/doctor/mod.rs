@@ -90,7 +90,8 @@ pub(crate) async fn run(context: &Context, dir: &Path, node: Option<&Path>) -> R
     }
 }
 
-/// Returns the links from this machine to the metadata nodes, and those between the sites of the store and of the chain.
+/// Returns the network links to check: from this machine to each metadata node, between the store's
+/// sites, and between the chain's sites. The first two kinds are left out if `has_store` is false.
 async fn links(context: &Context, has_store: bool) -> Result<Vec<Link>, Failure> {
     let mut links = Vec::new();
     if has_store {
@@ -234,8 +235,8 @@ async fn is_clock_synchronized() -> Option<bool> {
     }
 }
 
-/// Connects to the cluster and gathers facts about it. Returns `None` if no client configuration can be
-/// loaded, unless one was given explicitly, which is an error.
+/// Connects to the cluster and gathers facts about it. If the client configuration cannot be
+/// loaded, returns an error when `--config` was given, and `None` otherwise.
 async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>> {
     let config = match context.client_config() {
         Ok(config) => config,

@@ -124,7 +124,8 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
     Ok(())
 }
 
-/// Opens the part file for `out`, and its directory. Returns `None` if the download cannot be made resumable.
+/// Opens the partial file in which a resumable download to `out` collects its data, and the
+/// directory that contains it. Returns `None` if the download cannot be made resumable.
 fn open_part(out: &Path, size: u64) -> std::io::Result<Option<(PartFile, std::fs::File)>> {
     let path = wmall_runtime::out_file::regular_path(out)?;
     path.as_deref()

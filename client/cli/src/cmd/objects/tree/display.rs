@@ -13,7 +13,8 @@ use crate::format::Format;
 use crate::output::{self, Listing, printable};
 use crate::progress::ProgressDisplay;
 
-/// The terminal output of one pass.
+/// Shows the progress of one pass over a transfer's files. In a dry run, lists the planned changes
+/// instead.
 pub(super) struct PassDisplay {
     bar: ProgressDisplay,
     /// The list of changes, in a dry run.

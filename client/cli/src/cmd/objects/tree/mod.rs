@@ -82,7 +82,8 @@ pub(crate) async fn get(
     run_once(context, &transfer).await
 }
 
-/// `wmall rm -r` and `wmall undelete -r`.
+/// Removes, purges or restores all objects under a prefix, for `wmall rm -r` and
+/// `wmall undelete -r`.
 pub(crate) async fn change(
     context: &Context,
     remote: RemotePrefix,

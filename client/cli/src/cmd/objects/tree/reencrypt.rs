@@ -1,4 +1,4 @@
-//! `wmall seal reencrypt`: moves a sealed bucket's objects to its current key.
+//! `wmall seal reencrypt`: encrypts a sealed bucket's objects again, with the bucket's current key.
 
 use wmall_client::KeyringChange;
 use wmall_proto::BucketName;
