@@ -18,7 +18,8 @@ use crate::leader::not_leader;
 use crate::raft::{Peers, wait_for_learner};
 use crate::types::{Member, Raft, target};
 
-/// How long a membership change may make no progress. A new member that is catching up makes progress.
+/// A membership change times out after this long without progress. Replication to a new member that
+/// is catching up counts as progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 /// Delay between attempts while another change is in progress or the node is unreachable.
 const RETRY_DELAY: Duration = Duration::from_millis(200);

@@ -270,7 +270,8 @@ impl ClusterMetrics {
 
         let found = survey.findings(chain_findings.unwrap_or_default());
         self.causes.reset();
-        // The metric exists even while no finding has a cause.
+        // Export a placeholder series with empty labels, so that the metric exists even when no
+        // health finding has a root cause.
         self.causes.with_label_values(&[""; 3]).set(0);
         for tree in diagnose(survey, &found) {
             for Finding { code, severity, .. } in tree.consequences.iter().map(|one| &one.finding) {

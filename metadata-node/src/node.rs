@@ -46,7 +46,8 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let born = load_member_identity(&config)?.ok_or_else(not_initialised)?;
     let _lock = FolderLock::acquire(&data_dir)?;
 
-    // Handle the ballast file first: on a full volume, nothing else can be opened until it is released.
+    // The ballast file reserves disk space for emergencies. Handle it first, because on a full
+    // volume nothing else can be opened until its space is released.
     let ballast = free_space::ballast(&data_dir, &config.raw.volume);
 
     let lifetimes = Lifetimes {

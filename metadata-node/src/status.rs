@@ -394,7 +394,8 @@ fn job_view(topology: &Topology, job: Job, stuck: u64, now_ms: u64) -> JobView {
     }
 }
 
-/// The number of slots on a disk: in total, and dirty.
+/// The number of replica set slots on a disk, and how many of them are dirty, meaning that the disk
+/// must check the whole placement group for missing pieces.
 #[derive(Debug, Clone, Copy, Default)]
 struct SlotCounts {
     all: u64,

@@ -285,8 +285,8 @@ impl Challenger {
             .send_challenge(&target, disk, &challenge, &expected)
             .await;
         if outcome == Outcome::Withheld {
-            // A node that is stopping or starting does not respond either. Wait until its missing heartbeats
-            // would show.
+            // A node that is stopping or starting also fails to respond, and must not be blamed.
+            // Wait long enough for such a node to be marked unavailable for its missing heartbeats.
             tokio::time::sleep(CHALLENGE_TIMEOUT).await;
             let silent = self
                 .liveness

@@ -26,7 +26,8 @@ const REPORT_TTL: Duration = Duration::from_secs(30);
 /// Clock skew, in milliseconds, beyond which a member avoids leadership. Certificates tolerate an hour of
 /// skew.
 const MAX_LEADER_SKEW_MS: u64 = 1_800_000;
-/// A lag that rounding can cause, in milliseconds.
+/// The cluster clock may lag real time by this many milliseconds through rounding alone, so such a
+/// lag is ignored.
 const NEGLIGIBLE_LAG_MS: u64 = 2;
 
 /// Returns the lower median, or `None` if there are no readings.
@@ -35,8 +36,9 @@ fn median(mut readings: Vec<u64>) -> Option<u64> {
     readings.get(readings.len().checked_sub(1)? / 2).copied()
 }
 
-/// Returns the cluster time that follows `before` once `elapsed_ms` have passed on the leader's monotonic
-/// clock. Without a median, the clock does not advance.
+/// Returns the new cluster time, `elapsed_ms` of the leader's monotonic time after the reading
+/// `before`. The clock moves towards `median`, the median of the nodes' wall clocks, and stands
+/// still if that is unknown.
 fn advance(before: Clock, elapsed_ms: u64, median: Option<u64>) -> u64 {
     let Some(median) = median else {
         return before.now_ms;
@@ -146,9 +148,11 @@ impl ClusterClock {
         }
     }
 
-    /// Returns the real time, if the cluster clock lags it and the feature level can record that.
+    /// Returns the median of the nodes' wall clocks, if the cluster clock lags it and the feature
+    /// level is at least `WALL_CLOCK`.
     ///
-    /// This member's own clock bounds the result, so that lying data nodes cannot prolong locks.
+    /// The result is at most `MAX_LEADER_SKEW_MS` ahead of this member's own clock, so that data
+    /// nodes cannot prolong locks by reporting a false time.
     pub(crate) fn wall_ms(&self) -> Option<u64> {
         let readings = self.readings(&self.lock(), Instant::now())?;
         let latest_ms = wmall_runtime::clock::now_ms() + MAX_LEADER_SKEW_MS;
@@ -223,7 +227,8 @@ impl ClusterClock {
             .filter(|(last, _)| last.now_ms >= stored.now_ms)
             .unwrap_or((stored, seen_at));
 
-        // The clock may jump only once, so wait until enough nodes have reported their time.
+        // The clock of a new or restored cluster jumps to the nodes' median time only once, so wait
+        // until enough nodes have reported their time.
         let enough = !last.may_jump || self.has_enough_reports(&memory, now);
         let readings = if enough {
             self.readings(&memory, now)

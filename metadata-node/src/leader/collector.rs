@@ -102,8 +102,8 @@ impl Collector {
 
         let (_, counters) = self.state.counters();
         if counters.feed_epoch == NO_EPOCH {
-            // Use the later of the two clocks, so that a lagging one cannot reuse versions of an earlier
-            // incarnation.
+            // Use the later of the cluster clock and the wall clock. A lagging clock could produce
+            // replica set versions that an earlier incarnation of the metadata has already used.
             let epoch = new_epoch();
             let rows_from = rows_from(now.max(wmall_runtime::clock::now_ms()));
             self.proposer
@@ -143,8 +143,8 @@ impl Collector {
             .state
             .due(now, MAX_EXPIRED_ITEMS)
             .map_err(RpcError::internal)?;
-        // Expire nothing while deletion is held: a restore may have brought back the removal of an
-        // object that was later undeleted.
+        // Expire nothing while deletion is on hold. Metadata restored from a backup may list an
+        // object as deleted although a user undeleted it after the backup was taken.
         if !due.is_empty() && !counters.deletion_held {
             // A bucket is removed in steps and stays due until the last one.
             more |= due.len() == MAX_EXPIRED_ITEMS

@@ -48,7 +48,8 @@ impl Measurement {
 #[derive(Default)]
 pub(super) struct Headroom {
     measured: Mutex<Option<Measurement>>,
-    /// Space of the moves that the disks may not have reported yet.
+    /// Disk space reserved for moves between pools, whose writes may not yet appear in the usage
+    /// that the disks report.
     reserved_bytes: Arc<AtomicU64>,
 }
 
@@ -79,7 +80,7 @@ impl Headroom {
         liveness: &Liveness,
         plan: &MovePlan,
     ) -> Result<Reservation, String> {
-        // A new leader has no reports yet.
+        // A new leader must first wait for the disks to report their usage.
         let led_for = liveness.led_for(Instant::now()).unwrap_or_default();
         if led_for < REPORT_DELAY {
             tokio::time::sleep(REPORT_DELAY - led_for).await;

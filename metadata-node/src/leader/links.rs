@@ -190,7 +190,8 @@ impl LinkMonitor {
             .collect()
     }
 
-    /// Returns whether the other sites lack a majority of the metadata nodes, or cannot accept all writes.
+    /// Returns whether losing `site`, given as the names of its nodes, would leave no majority of
+    /// the metadata nodes, or would make more placement groups reject writes.
     fn is_critical(&self, site: &BTreeSet<String>) -> bool {
         let topology = self.state.topology();
         let members_left = topology

@@ -25,7 +25,8 @@ const DUPLICATE_GONE_AFTER: Duration = Duration::from_secs(30);
 /// looking for the leader.
 const FIRST_HEARTBEAT_WAIT: Duration = Duration::from_secs(5);
 
-/// Window over which a node's returns from silence are counted, up to `MAX_RETURNS`.
+/// The leader counts how often a node's heartbeats resumed after a gap within this period. The
+/// count is capped at `MAX_RETURNS`.
 const RETURNS_WINDOW: Duration = Duration::from_secs(3600);
 const MAX_RETURNS: usize = 32;
 
@@ -105,7 +106,8 @@ impl Liveness {
         *if has_passed { passed } else { failed } += 1;
     }
 
-    /// Returns the id of the counts, and each disk's passed and failed challenges.
+    /// Returns the number of challenges that each disk has passed and failed under this leader,
+    /// preceded by a random id that changes whenever the counts restart.
     pub(crate) fn challenges(&self) -> (u64, HashMap<DiskId, (u64, u64)>) {
         let memory = self.lock();
         (memory.tally_id, memory.challenges.clone())

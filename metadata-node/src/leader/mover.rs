@@ -32,7 +32,9 @@ const MAX_CONCURRENT: usize = 64;
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Clients use a bucket's previous pool for up to this many milliseconds after the bucket has moved.
 const SETTLE_MS: u64 = 2_500;
-/// The longest wait between two passes of the rules, unless a pass takes more than a tenth of that.
+/// The longest normal wait between two passes of a bucket's lifecycle rules. A slow scan can exceed
+/// this limit, because the wait is always at least ten times as long as the last pass spent
+/// scanning.
 const MAX_INTERVAL_MS: u64 = 3_600_000;
 
 #[derive(Default)]

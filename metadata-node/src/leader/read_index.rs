@@ -30,8 +30,9 @@ const OVERLAP_AFTER: Duration = Duration::from_millis(20);
 
 type WaitingReader = oneshot::Sender<Result<(), RpcError>>;
 
-/// The vote of a follower that forwards a call. The vote is read after the call began, so it counts
-/// as that follower's confirmation of the leader.
+/// The Raft vote of a follower that forwards a call to the leader. The follower reads its vote
+/// after the call has begun, so the vote confirms the leadership just as a heartbeat response
+/// would.
 #[derive(Clone, Copy)]
 pub(crate) struct Witness {
     pub(crate) member: u64,
@@ -44,7 +45,8 @@ tokio::task_local! {
 }
 
 impl Witness {
-    /// Runs the handler of a forwarded call, with this witness available to `ReadIndex::wait`.
+    /// Runs the handler of a forwarded call, and makes the forwarding follower's vote available to
+    /// `ReadIndex::wait` inside it.
     pub(crate) fn scope<F: Future>(self, handling: F) -> impl Future<Output = F::Output> {
         WITNESS.scope(self, handling)
     }
@@ -124,8 +126,9 @@ impl Leadership {
     }
 }
 
-/// Confirms leadership with a witness instead of heartbeats. Returns `false` if the witness's vote
-/// differs from the leader's, or if the two are not a majority.
+/// Confirms leadership without heartbeats, from the vote of the follower that forwarded the call.
+/// Returns `false` if that vote differs from the leader's, or if the leader and that follower are
+/// not a majority.
 async fn confirm_by_witness(raft: &Raft, witness: Witness) -> Result<bool, RpcError> {
     let leadership = Leadership::of(raft).await?;
     let leader = leadership.vote.leader_id;

@@ -17,8 +17,8 @@ use wmall_state::{DueMove, State};
 use super::headroom::Headroom;
 use super::liveness::Liveness;
 
-/// The most that one file is charged against a window. A larger file has only about this many bytes
-/// in flight.
+/// The most bytes that one moving file counts towards the `WINDOW_BYTES` limit. A larger file is
+/// streamed, so only about this many of its bytes are in flight at once.
 const LARGE_BYTES: u32 = 32 << 20;
 /// Maximum bytes of files that move concurrently. All jobs share one such window, and all lifecycle
 /// rules another.
@@ -28,9 +28,11 @@ const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 
 /// Limits the rate of one bucket's moves.
 pub(super) struct MoveRateLimiter {
-    /// The time at which the bytes admitted so far are paid off at the limited rate.
+    /// The time at which all bytes admitted so far will have been sent, if they are sent at the
+    /// rate limit.
     until: Mutex<Option<Instant>>,
-    /// The bucket's share of the window while its rate is limited, so that it leaves room for others.
+    /// Limits the bytes that a rate-limited bucket has in flight, so that its slow moves do not use
+    /// up the `WINDOW_BYTES` that all buckets share.
     share: Semaphore,
 }
 

@@ -204,8 +204,9 @@ impl Repairer {
             proposer.propose(None, conditions).await?;
         }
 
-        // Move nothing until liveness is known, or after a restore, when the locations of all pieces are
-        // uncertain.
+        // Start no moves until this leader knows which nodes are up. Also start none while deletion
+        // is on hold after a metadata restore, because the recorded locations of pieces may be
+        // wrong.
         if plan.moves.is_empty() || !settled || self.state.counters().1.deletion_held {
             return Ok(!plan.waiting.is_empty() && previous_version != topology.version);
         }
@@ -284,7 +285,8 @@ impl Repairer {
                 .map_or(0, |t| t.pool.scheme.stored_bytes(pool.bytes))
         };
 
-        // The record comes first, because readers reload the history when they see a new sample.
+        // Propose the history record before the usage sample. Readers reload the history when they
+        // see a new sample, and must then find the record.
         if counters.feature_level >= wmall_proto::release::INSIGHT {
             let report = Space::now(&topology, &counters, &self.liveness, Instant::now()).report();
             let state = self.state.clone();

@@ -9,8 +9,9 @@ use wmall_proto::status::RefusingPool;
 use wmall_proto::topology::{PoolTable, Topology};
 use wmall_proto::{DiskId, PgRow};
 
-/// Returns the pools with placement groups in which a put cannot collect enough receipts for a
-/// quorum commit (`proto/src/durability.rs`), if only the given disks accept writes.
+/// Returns the pools that would reject some puts if only the `writable` disks accepted writes. A
+/// placement group rejects puts when those disks cannot supply the receipts for a write quorum
+/// (`proto/src/durability.rs`).
 pub(crate) fn refusing_pools(topology: &Topology, writable: &HashSet<DiskId>) -> Vec<RefusingPool> {
     let takes_writes = |disk: &DiskId| writable.contains(disk);
     let of_pool = |table: &PoolTable| {

@@ -18,7 +18,8 @@ use crate::types::TypeConfig;
 
 /// How long an append may make no progress.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// How long after an acknowledgement a follower is reported as following.
+/// For this long after a follower's last acknowledgement, its confirmed log position may be
+/// reported to openraft again without waiting for a new response.
 const ACK_VALID_FOR: Duration = Duration::from_secs(3);
 /// Minimum interval between heartbeats with the same commit index to a follower at another site.
 const DISTANT_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(700);
@@ -37,7 +38,8 @@ struct InFlightAppend {
 /// Sends a leader's appends to one follower.
 pub(super) struct AppendSender {
     remote: RemoteMember,
-    /// One append with entries, and one without.
+    /// The appends in flight: index 0 holds the append that carries entries, and index 1 the append
+    /// without entries.
     in_flight: [Option<InFlightAppend>; 2],
     /// The last entry that the follower has confirmed.
     matched: Option<LogId<u64>>,
@@ -98,7 +100,8 @@ impl AppendSender {
         // Do not wait for a heartbeat to another site: that would delay the next entries by a round
         // trip.
         if is_empty && self.has_recently_confirmed(previous) && self.remote.is_distant() {
-            // A read's confirmation serves as a heartbeat too.
+            // The requests that confirm leadership for reads also act as heartbeats. If the
+            // follower has answered any request recently, send heartbeats half as often.
             let (silence, _) = self.remote.peers.answers().silence_and_report(
                 &self.remote.member.name,
                 ACK_VALID_FOR,

@@ -11,7 +11,7 @@ use crate::types::Raft;
 /// Maximum lag, in entries, at which a learner becomes a voter. After that, commits may have to
 /// wait for it.
 const MAX_LAG: u64 = 256;
-/// How long a learner may follow the log without getting closer.
+/// Adding a learner fails if its lag behind the leader reaches no new minimum for this long.
 const MAX_WITHOUT_GAIN: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -214,8 +214,8 @@ impl LogStore {
     }
 }
 
-/// Calls `stop` if the journal is fenced. After a failed sync, acknowledged writes may be lost, so the
-/// process must not continue.
+/// Calls `stop` if the journal is fenced, meaning that it rejects all writes after a failed write
+/// or sync. Acknowledged writes may then be lost, so the process must not continue.
 fn stop_if_fenced(error: AppendError, stop: fn()) -> AppendError {
     if let AppendError::Fenced(why) = &error {
         tracing::error!(
@@ -366,8 +366,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             for entry in entries {
                 let (kind, payload) = encode_payload(&entry.payload);
                 let log_id = entry.log_id;
-                // Allow gaps without `published`: openraft's storage test suite purges without snapshots and
-                // appends out of order.
+                // Reject a gap in the log only if `published` is set. It is unset in openraft's
+                // storage test suite, which purges without snapshots and appends out of order.
                 let gap = |last: &u64| self.published.is_some() && log_id.index != last + 1;
                 if let Some(last) = index.last().filter(gap) {
                     return Err(write_error(&LogGap {

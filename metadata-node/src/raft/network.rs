@@ -97,8 +97,9 @@ impl RaftNetwork<TypeConfig> for Peer {
             self.is_sending_damaged = snapshots.size(index).is_none();
         }
 
-        // A damaged snapshot would stop its receiver. Verify it only before the last part, so that
-        // retries to a member that is down cost no verification.
+        // A member that installs a damaged snapshot shuts down, so verify the file before the
+        // transfer completes. Doing so just before the last part avoids rereading the file on every
+        // retry to a member that is down.
         if request.done {
             let verifying = wmall_tasks::blocking(move || snapshots.discard_if_damaged(index));
             let verifying = self

@@ -5,18 +5,22 @@
 
 /// Lower bound on the log size, in bytes, that makes a snapshot due.
 const MIN_LOG_BYTES: u64 = 256 << 20;
-/// The interval grows by one log byte for this many bytes of the last snapshot.
+/// The next snapshot is due once the new log bytes exceed the last snapshot's size divided by this
+/// number, or `MIN_LOG_BYTES` if that is larger.
 const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 3;
-/// The interval grows by one entry for this many bytes of the last snapshot.
+/// The last snapshot's size divided by this number is how many new log entries make the next
+/// snapshot due, subject to the limits in `LogSize::interval`.
 const SNAPSHOT_BYTES_PER_ENTRY: u64 = 8 << 10;
-/// Bounds the log's index, which takes about 200 bytes of memory per entry.
+/// Caps the number of entries between snapshots that is derived from the snapshot's size, because
+/// the log's index takes about 200 bytes of memory per entry.
 const MAX_ENTRIES: u64 = 1_000_000;
 /// The log that is kept before a snapshot, so that slightly lagging members can catch up from it.
 pub(super) const RETAINED_TAIL: LogSize = LogSize {
     entries: 2_000,
     bytes: 64 << 20,
 };
-/// Maximum amount of log kept for a member that is catching up, in snapshot intervals.
+/// Limits the old log that is kept for a member that is catching up, as a multiple of the amount of
+/// log between two snapshots.
 const HELD_INTERVALS: u64 = 3;
 
 /// The size of a range of the log.

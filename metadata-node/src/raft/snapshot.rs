@@ -252,8 +252,8 @@ impl SnapshotFolder {
         let temporary = self.folder.join("building.new");
         let meta = self.write(state, &temporary)?;
 
-        // The log is purged next. A state database that is behind the start of the log would have
-        // to be rebuilt after a crash.
+        // Make the state database durable before openraft purges the log. Otherwise a crash could
+        // leave the database behind the first remaining log entry, and it would have to be rebuilt.
         state.flush();
         let path = self.publish(&temporary, &meta.snapshot_id)?;
         Ok((meta, File::open(path)?))

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 /// The log is no longer kept for a member that has made no progress for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long an installation counts as active after it was last recorded. The leader's next message
-/// is expected within this time.
+/// A snapshot installation counts as still running for this long after the last call of
+/// `record_receiving`. This delays an election until the leader's next message has had time to
+/// arrive.
 const RECEIVING_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
@@ -26,8 +27,11 @@ impl SnapshotTransfers {
         lock(&self.sent).insert(member, (index, Instant::now()));
     }
 
-    /// Returns the index after which the log is still needed. `matched` returns a member's last replicated entry. A member
-    /// is forgotten once it reaches `caught_up`.
+    /// Returns the lowest log index among the members that are catching up from a snapshot. They
+    /// need the entries after it.
+    ///
+    /// `matched` returns the index of a member's last replicated entry. A member is no longer
+    /// tracked once that index reaches `caught_up`, or after `IDLE_TIMEOUT` without progress.
     pub(super) fn oldest_needed_index(
         &self,
         caught_up: u64,

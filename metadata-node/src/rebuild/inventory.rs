@@ -51,8 +51,9 @@ impl FoundChunk {
             .is_some_and(|table| slots.len() >= table.pool.scheme.needed())
     }
 
-    /// Returns whether the chunk may be a manifest block. Only a replica or the first shard shows
-    /// this; if neither was found, the chunk's length decides.
+    /// Returns whether the chunk may be a manifest block. A data node can tell this only from the
+    /// chunk's first bytes, which are in a replica or in shard 0. If only other shards were found,
+    /// the answer is guessed from the chunk's length.
     pub(super) fn may_be_block(&self) -> bool {
         let is_unknown = self
             .pieces
@@ -62,8 +63,8 @@ impl FoundChunk {
             || is_unknown && self.length().is_some_and(may_be_block)
     }
 
-    /// Returns the disks whose piece is in place. A shard that does not match its disk's current
-    /// slot is readable, but is left out.
+    /// Returns the disks that hold a replica of the chunk, or the shard that `map` assigns to them.
+    /// A disk with a different shard is left out, although its shard is readable.
     pub(super) fn holders(&self, map: &Topology) -> Vec<DiskId> {
         let slot_of = |disk| map.row_of(self.key.pool, &self.key.chunk)?.1.slot_of(disk);
         let in_place = self

@@ -204,7 +204,8 @@ impl RecoveredFileWriter<'_> {
             .filter(|(_, found)| found.is_readable(self.map));
         let missing = (manifest.chunks().len() - readable.clone().count()) as u64;
 
-        // Also user data: a real manifest never disagrees with the lengths of its chunks.
+        // A real manifest always agrees with the lengths of its chunks. If a length differs, the
+        // block is user data that only looks like a manifest.
         if readable.any(|(number, found)| found.length() != Some(manifest.chunk_length(number))) {
             return Ok(());
         }

@@ -29,7 +29,8 @@ impl Service {
         let mut request: MetadataRequest = codec::decode(request)
             .map_err(|error| RpcError::new(ErrorCode::BadRequest, error.to_string()))?;
         match (request.kind(), &mut request) {
-            // Wait first, so that the rights are as current as the data.
+            // Wait for the read index before looking up the caller's access rights, so that the
+            // rights are as current as the data that is read.
             (
                 _,
                 MetadataRequest::Read {
@@ -157,8 +158,9 @@ impl Service {
             return Ok(());
         };
 
-        // A gateway sends these queries only for its own use, or for a file that its caller has
-        // already found by name. For a file query, the handler checks access to the file's buckets.
+        // These queries need no scope when they come through a gateway. It sends them only for its
+        // own use, or to continue reading a file that its caller has already looked up by name. For
+        // a file query, the handler still checks access to the file's buckets.
         let is_follow_up = matches!(
             request,
             MetadataRequest::Read {

@@ -214,8 +214,8 @@ impl Service {
     }
 }
 
-/// Maximum encoded size of an upkeep command. Limits how much a rejected command adds to the audit
-/// log.
+/// Maximum encoded size of an `UpkeepCommand`. Even a rejected command is recorded in the audit
+/// log, so this bounds the size of that record.
 const MAX_UPKEEP_BYTES: usize = 2048;
 /// Bounds on a join token's validity period, in milliseconds.
 const MIN_TTL_MS: u64 = 1_000;

@@ -7,7 +7,8 @@ use wmall_transport::Peer;
 
 /// The principal whose rights apply to a request.
 pub(super) struct Caller {
-    /// The peer, or for an access key the peer with the role and name of the key's user.
+    /// The authenticated peer. When a gateway acts for an access key, the role and name are
+    /// replaced by those of the key's user.
     pub(super) peer: Peer,
     pub(super) via: Credential,
 }

@@ -100,9 +100,9 @@ impl Service {
         self.proposer.propose_for(Some(request), by, command).await
     }
 
-    /// Confirms an error that was derived from `topology`, at the cost of a read-index round: a deposed
-    /// leader that does not know it yet may have a stale cluster map. Returns `error` if the map is current,
-    /// and a retryable error otherwise.
+    /// Checks that `error` was not caused by a stale `topology`, which a leader may have if it has
+    /// been replaced without knowing it. This costs a read-index round. Returns `error` if the
+    /// cluster map is current, and a retryable error otherwise.
     async fn confirm_error(&self, topology: &Topology, error: RpcError) -> RpcError {
         match self.reads.wait().await {
             Err(no_leader) => no_leader,

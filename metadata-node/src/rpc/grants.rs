@@ -75,17 +75,21 @@ impl Service {
                 .any(|scope| scope.bucket.is_none()))
     }
 
-    /// Returns whether the caller may commit stored chunks without receipts. Anyone else could gain access to a chunk by
-    /// putting its id into a file of their own. A gateway names only chunks that its caller has sent or may read.
+    /// Returns whether the caller may commit already stored chunks by id alone, without receipts.
+    ///
+    /// This would let a user read someone else's chunk by listing its id in a new file, so it is
+    /// limited to callers that may read every file anyway. Access keys are allowed too, because
+    /// their gateway lists only chunks that the user has uploaded or may read.
     pub(super) fn may_reuse_chunks(&self, caller: &Caller) -> Result<bool, RpcError> {
         Ok(matches!(caller.via, Credential::Key(..)) || self.may_read_all_files(caller)?)
     }
 
     /// Checks that the caller may read `file` by its id.
     ///
-    /// For a gateway's caller without a scope, a lookup (`is_lookup`) finds only the current
-    /// objects of public buckets. Later requests are less strict, so that a download in progress
-    /// survives an overwrite.
+    /// A caller that comes through a gateway may read some files without a scope. Its first request
+    /// for a file (`is_lookup`) succeeds only if the file is a current object of a public bucket.
+    /// Later requests are checked less strictly, so that a download can finish after the object is
+    /// overwritten.
     fn check_file_access(
         &self,
         caller: &Caller,
@@ -148,9 +152,9 @@ impl Service {
         }
     }
 
-    /// Runs a query whose result may depend on the caller. `issue` holds the grant key that was
-    /// current when the request arrived, and the connection's principal, to which grants are
-    /// issued.
+    /// Runs a query whose result may depend on the caller. `grant_context` holds the key for
+    /// issuing read grants, as of the request's arrival, and the connection's principal, to which
+    /// the grants are issued.
     pub(super) async fn read_as(
         &self,
         caller: &Caller,

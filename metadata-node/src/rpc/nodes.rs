@@ -70,8 +70,9 @@ impl Service {
         self.proposer.propose_for(None, by, command).await
     }
 
-    /// After a restore, reads the revocations in a data node's cluster map. The node registers before its first
-    /// heartbeat replaces that map.
+    /// After a metadata restore, recovers the certificate revocations that the backup lacks from a
+    /// data node's saved cluster map. This must happen at registration, because the response to the
+    /// node's first heartbeat replaces that map.
     async fn merge_revocations(
         &self,
         by: &Actor,
@@ -120,9 +121,10 @@ impl Service {
     /// Rejects a registration if another process is still running under the same node name. Otherwise returns
     /// the id of the process that it replaces, if any.
     ///
-    /// At the same IP address, the old process cannot still be running. At the same host name it can, so its
-    /// heartbeats must have stopped. Neither shortcut applies if the disks' start counters show that the
-    /// registering process is the older one.
+    /// If the new process has the registered IP address and port, the old process cannot still be
+    /// running. If the address is a host name, it can, so its heartbeats must also have stopped.
+    /// Neither rule applies if the disks' start counters show that the registering process is the
+    /// older of the two.
     pub(super) fn refuse_clone(
         &self,
         registration: &Registration,
@@ -287,7 +289,8 @@ impl Service {
         }
         let work = self.state.work_of(&disks);
 
-        // A map version from another incarnation of the metadata cannot serve as the base of a delta.
+        // Send only the changes to the node's cluster map if its map is from the current feed
+        // epoch. Version numbers from before a metadata restore are not comparable.
         let same_epoch = heartbeat.topology_epoch == feed_epoch;
         let known = heartbeat.topology;
         let heartbeat_feed = heartbeat.feed;
@@ -324,8 +327,9 @@ impl Service {
     /// Creates repair tickets for pieces reported as corrupt or missing. Handles all such reports from data
     /// nodes, whether from reads, scrubs or range comparisons.
     ///
-    /// Uncommitted chunks, pieces that already have a ticket, and doubted pieces that match their commit
-    /// produce no Raft entry, so repeated reports cannot grow the log.
+    /// `doubted` lists pieces that the node only suspects. They count as bad if they contradict the
+    /// committed chunk record. Uncommitted chunks and pieces that already have a ticket produce no
+    /// Raft entry, so repeated reports cannot grow the log.
     pub(super) async fn report_bad(
         &self,
         by: Actor,

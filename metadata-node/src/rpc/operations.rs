@@ -350,7 +350,8 @@ impl Service {
         let previewing = move || {
             let snapshot = repairer.snapshot(&map, Instant::now());
             let mut preview = preview_layout(&snapshot, &drafted);
-            // Do not blame the draft for slots that are already stuck.
+            // Count only the slots that the layout draft leaves without a suitable disk. Subtract
+            // those that have none under the current layout either.
             if preview.stuck > 0 {
                 let before = preview_layout(&snapshot, &Drafted::default()).stuck;
                 preview.stuck = preview.stuck.saturating_sub(before);

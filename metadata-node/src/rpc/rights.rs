@@ -13,7 +13,7 @@ use super::{Service, query_failed, store_failed};
 enum RequiredRight<'a> {
     /// Any permission. The request reads only the settings needed to use the bucket.
     Anything,
-    /// A permission on some name.
+    /// This permission on at least one object name or prefix in the bucket.
     Somewhere(Permission),
     /// A permission on this name or prefix.
     On(Permission, &'a str),
@@ -84,7 +84,8 @@ fn right_for_query(query: &Query) -> Option<(&BucketName, RequiredRight<'_>)> {
 fn right_for_request(request: &MetadataRequest) -> Option<(&BucketName, RequiredRight<'_>)> {
     match request {
         MetadataRequest::Read { query, .. } => right_for_query(query),
-        // Only a scope lets a caller make data undeletable.
+        // Locking an object makes it undeletable, so it requires a scope. No bucket right can allow
+        // it.
         MetadataRequest::StoreVersion { properties, .. }
             if properties.lock != ObjectLock::default() =>
         {
@@ -109,7 +110,8 @@ fn right_for_request(request: &MetadataRequest) -> Option<(&BucketName, Required
             NameCommand::Version(version, VersionChange::Delete { bypass: false, .. }) => Some(
                 right_for_version(version, Permission::Delete, Permission::DeleteVersions),
             ),
-            // Tags can make a lifecycle rule delete a version.
+            // Changing tags can make a lifecycle rule delete the version, so tagging a version by
+            // its id requires `DeleteVersions`.
             NameCommand::Version(version, VersionChange::Tags(_)) => Some(right_for_version(
                 version,
                 Permission::Write,

@@ -79,8 +79,9 @@ impl StatusSource {
 
         let stays = |member: &&MemberStatus| {
             let is_stopped = metadata.iter().any(|name| name.as_str() == member.name);
-            // Require a report too: for a member that never responded, `silent_ms` counts only from the
-            // election.
+            // A low `silent_ms` does not prove that the member is running: if it has never
+            // responded, its silence is counted only from this leader's election. So also require a
+            // report from it.
             let answers = member.facts.is_some() && member.silent_ms <= ANSWERS_WITHIN_MS;
             let follows = member.behind.is_some_and(|behind| behind <= MEMBER_BEHIND);
             voters.contains(&member.id) && answers && follows && !is_stopped
@@ -128,7 +129,8 @@ impl StatusSource {
         self.predict_stop(&data, now).map_err(RpcError::internal)
     }
 
-    /// Returns a zone whose broken links make it depend on the `stopped` data nodes for writes.
+    /// Returns a zone whose clients could write to fewer placement groups without the `stopped`
+    /// data nodes, given the zones that it already cannot reach because of broken links.
     fn zone_without_writes(
         &self,
         stopped: &BTreeSet<NodeName>,

@@ -59,9 +59,10 @@ pub(crate) struct ResponseCache {
     by_request: BTreeMap<RequestId, CachedResponse>,
     /// Number of responses still cached, by Raft index.
     pages: BTreeMap<u64, usize>,
-    /// Total cost of the responses under the rules below feature level [`FIXED_ERROR_COST`].
+    /// Total bytes charged for the cached responses if errors count at their actual length, as they
+    /// do below feature level [`FIXED_ERROR_COST`].
     legacy_bytes: usize,
-    /// Total cost of the responses under the current rules.
+    /// Total bytes charged for the cached responses if every error counts as `ERROR_BYTES`.
     bytes: usize,
     max_bytes: usize,
     min_age_ms: u64,
@@ -161,7 +162,9 @@ impl ResponseCache {
         None
     }
 
-    /// Updates the totals for a removed response. Returns its Raft index if its page is now empty.
+    /// Subtracts an evicted response from the totals. If it was the last cached response of its
+    /// Raft entry, returns that entry's index, so that the entry's stored `AnswerPage` can be
+    /// removed.
     fn account_eviction(&mut self, kept: &CachedResponse) -> Option<u64> {
         self.legacy_bytes -= kept.cost(0);
         self.bytes -= kept.cost(FIXED_ERROR_COST);

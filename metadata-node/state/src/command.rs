@@ -104,7 +104,8 @@ pub enum Due {
     Multipart(UploadId),
 }
 
-/// An unreferenced chunk to delete, provided that it is still condemned by the same Raft entry.
+/// A chunk to delete because no file references it. The deletion is skipped unless the chunk has
+/// stayed unreferenced (condemned) since the Raft entry `at`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct CondemnedChunk {
     /// Pool that stores the chunk.
@@ -226,7 +227,8 @@ pub enum Operate {
         /// New placement weight.
         weight: u32,
     },
-    /// Stages a node's pending weights and zone in the layout draft.
+    /// Adds the disk weights and the zone that a node has requested, and that await an operator's
+    /// approval, to the layout draft.
     StageWaiting {
         /// Name of the data node.
         node: NodeName,
@@ -306,7 +308,8 @@ pub enum Command {
     },
     /// Drops the staged parts of fenced uploads.
     DropParts(Vec<(UploadId, PoolId, u32)>),
-    /// Releases the references held by orphaned chunk lists, given by list number.
+    /// Releases the chunk references of stored chunk lists that no longer belong to a file or
+    /// upload. Each list is given by its number.
     ReleaseLists(Vec<u64>),
     /// Starts a new metadata incarnation after a restore. Invalidates all feed positions and all earlier
     /// receipts.
@@ -363,7 +366,7 @@ pub enum Command {
         pieces: Vec<FetchedPiece>,
         /// Placement groups for which the disk has fetched every piece listed as missing.
         clean: Vec<(PoolId, PgId)>,
-        /// Raft index at which the first page of that listing was read.
+        /// Raft index at which the disk read the first page of its list of missing pieces.
         as_of: u64,
     },
     /// Creates a join token.
@@ -464,7 +467,8 @@ pub enum Command {
     SetGateway(NodeName, bool),
     /// Turns the enforcement of read grants on or off.
     SetGrants(bool),
-    /// Takes one step towards enforcing read grants. The random bytes become the secret, if there is none.
+    /// Runs one batch of the indexing that must finish before read grants can be enforced. The
+    /// random bytes become the secret for issuing grants, if there is none yet.
     PrepareGrants(Secret),
     /// Seals an empty bucket, or replaces the keyring of a sealed one.
     SetKeyring {
@@ -483,7 +487,8 @@ pub enum Command {
     Upkeep(UpkeepCommand),
     /// Saves the position of a job that moves objects or, with `None`, completes the job.
     AdvanceMove(u64, Option<Cursor>),
-    /// Removes each listed item if a lifecycle rule expires it.
+    /// Removes each listed object, version or upload, provided that one of the bucket's lifecycle
+    /// rules says that it has expired.
     ExpireObjects(BucketName, Vec<(ObjectName, Item)>),
     /// Like `CreateKey`, for a key that signs with an imported secret.
     ImportKey(AccessKey, Secret, ImportedKey),
@@ -576,7 +581,8 @@ impl Command {
             | Self::AdvanceMove(..)
             | Self::ExpireObjects(..)
             | Self::MergeRevocations(..)
-            // Removing a reader is a revocation.
+            // Replacing a keyring can revoke a reader's access, so it must work even when space is
+            // low.
             | Self::SetKeyring { .. }
             | Self::PrepareGrants(_)
             | Self::SetPublic(..) | Self::SetGateway(..)

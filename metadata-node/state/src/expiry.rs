@@ -28,8 +28,8 @@ pub(crate) struct SlowestMirror {
 }
 
 impl SlowestMirror {
-    /// Returns whether the candidate has content that is too new for the mirror's last complete
-    /// pass.
+    /// Returns whether the mirror may not have copied the candidate yet, because its content was
+    /// written at or after the start of the mirror's last complete pass.
     pub(crate) fn may_lack(&self, candidate: &Candidate<'_>) -> bool {
         candidate.size.is_some() && candidate.written_ms >= self.complete_ms
     }

@@ -90,8 +90,8 @@ impl FeedRing {
             self.unsaved.insert(keys::feed_entry(oldest), None);
         }
 
-        // Exceeding the limit doubles the capacity, and a ring eventually touches all of it. Give the excess
-        // back.
+        // Briefly exceeding `MAX_ITEMS` doubles the buffer's capacity. A ring buffer eventually
+        // writes to all of its capacity, so release the excess to save memory.
         self.entries.shrink_to(MAX_ITEMS + ITEMS_PER_PAGE);
     }
 
@@ -106,8 +106,8 @@ impl FeedRing {
 
     /// Returns a page of the items after `position` for which `concerns` is true.
     pub(crate) fn page(&self, position: u64, concerns: impl Fn(&FeedItem) -> bool) -> FeedPage {
-        // A position ahead of ours came from a leader that had applied more entries. That caller has missed
-        // nothing.
+        // The caller is behind only if items after its position have been evicted. A position
+        // beyond `last` is fine: it came from a leader that had applied more entries.
         if position < self.base {
             return FeedPage::Behind {
                 position: self.last,

@@ -14,8 +14,8 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 use crate::keys;
 use crate::txn::Txn;
 
-/// Returns the highest origin that a version written at `written_ms` can have, allowing for clock
-/// skew.
+/// Returns the highest plausible origin of a version written at `written_ms`, allowing for clock
+/// skew. An origin is a version number that encodes the time of the original write in microseconds.
 ///
 /// Release 0.3.0 issued higher version numbers after some rebuilds.
 pub(crate) fn highest_origin(written_ms: u64) -> u64 {
@@ -87,7 +87,8 @@ impl Txn<'_> {
         Ok(self.get(&keys::labels(owner))?.unwrap_or_default())
     }
 
-    /// Returns the origin of the version under `owner`; see `wmall_proto::copies`.
+    /// Returns the origin of the version stored under the database key `owner`: the version number
+    /// that encodes when its original was written. See `wmall_proto::copies`.
     pub(crate) fn origin(&self, owner: &[u8], object: &ObjectRecord) -> Result<u64, StoreError> {
         Ok(match self.labels(owner)?.id {
             VersionId::Number(number) => number,

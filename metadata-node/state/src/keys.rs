@@ -93,13 +93,15 @@ pub(crate) fn labels(owner: &[u8]) -> Vec<u8> {
     key(b'V', &[owner])
 }
 
-/// Key of the layout of the parts of the object or removed version under `owner`.
+/// Key of the record that describes the multipart parts of an object or removed version. `owner` is
+/// the key of that object or version.
 pub(crate) fn layout(owner: &[u8]) -> Vec<u8> {
     key(b'X', &[owner])
 }
 
-/// Key of the origin of the version `null` under `owner`. If the key is absent, the origin is
-/// derived from the time of the write.
+/// Key of the origin (the time-based number of the original write) of a version whose id is `null`.
+/// `owner` is the key of that version. If no origin is stored, it is derived from the version's
+/// modification time.
 pub(crate) fn origin(owner: &[u8]) -> Vec<u8> {
     [b"Eo", owner].concat()
 }
@@ -123,7 +125,8 @@ pub(crate) fn history_entry(bucket: &BucketName, name: &ObjectName, number: u64)
     [&history(bucket, name)[..], &(!number).to_be_bytes()].concat()
 }
 
-/// Key of the number of a name's history entry with the id `null`.
+/// Key of the record that says which entry of an object's history, by number, has the version id
+/// `null`.
 pub(crate) fn null_entry(bucket: &BucketName, name: &ObjectName) -> Vec<u8> {
     key(b'Z', &[&object(bucket, name)])
 }
@@ -291,7 +294,9 @@ pub(crate) fn references_in(file: &FileId, bucket: &BucketName) -> Vec<u8> {
     key(b'F', &[&file.0, bucket.as_str().as_bytes(), &[0]])
 }
 
-/// Key of the reference from the record that is stored under `owner`. It includes that record's type.
+/// Key of the index entry which records that an object, version or part in `bucket` refers to
+/// `file`. `owner` is the key of the referring record. Its first byte, the record type, is kept so
+/// that lookups can filter by type.
 pub(crate) fn reference(file: &FileId, bucket: &BucketName, owner: &[u8]) -> Vec<u8> {
     [
         &references_in(file, bucket),

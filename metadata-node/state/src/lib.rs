@@ -298,7 +298,8 @@ impl State {
 
         derived.applied.membership.membership = members;
         derived.counters.deletion_held = true;
-        // Only the nodes' own clocks can tell how old the snapshot is.
+        // The snapshot's clock is behind by an unknown amount, so let the cluster clock jump to the
+        // time that the nodes report.
         derived.counters.clock.may_jump = true;
         derived.counters.feed_epoch = NO_EPOCH;
         derived.counters.topology_version += RESTORE_VERSION_STEP;

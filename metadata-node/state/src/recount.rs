@@ -51,7 +51,8 @@ struct BucketTotals {
     /// Number of noncurrent versions. `trash_bytes` is their total size.
     trash: u64,
     trash_bytes: u64,
-    /// The part of `trash_bytes` that is not charged.
+    /// The part of `trash_bytes` that is exempt from the bucket's quota, because newer objects
+    /// share those bytes.
     shared_bytes: u64,
 }
 
@@ -210,7 +211,8 @@ impl Auditor {
         self.references.indexed.expect(id, record.references);
 
         for (at, length) in list_lengths(record).enumerate() {
-            // No list has the number 0, so a missing one is reported.
+            // If the file has too few chunk lists, expect list 0 instead. No list has that number,
+            // so the check reports it as missing.
             self.references
                 .add_owner(lists.get(at).copied().unwrap_or(0), length, &record.pools);
         }

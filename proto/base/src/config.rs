@@ -127,8 +127,8 @@ fn parse_table(text: &str) -> Result<Table, toml::de::Error> {
 
 /// Deserializes a table. Internal and unstable.
 ///
-/// Parses the table's text form, because a second deserializer would compile every configuration
-/// type's visitors again.
+/// The table is converted to text and parsed again. Deserializing it directly would need a second
+/// kind of deserializer, and so compile the deserialization code of every configuration type twice.
 #[doc(hidden)]
 pub fn from_table<T: DeserializeOwned>(table: &Table) -> Result<T, toml::de::Error> {
     toml::from_str(&table.to_string())

@@ -32,7 +32,8 @@ pub trait DiskFile: Send + Sync {
     fn write_past_cache(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
         self.write_at(parts, offset)
     }
-    /// Writes zeros that small writes will replace. Internal and unstable.
+    /// Fills `range` with zeros, in preparation for small writes that will overwrite it later.
+    /// Internal and unstable.
     #[doc(hidden)]
     fn write_zeros(&self, range: Range<u64>) -> io::Result<()> {
         let zeros = vec![0; (range.end - range.start) as usize];

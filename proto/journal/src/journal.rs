@@ -299,7 +299,8 @@ impl Journal {
         self.write_latency.write_in_progress_for(Instant::now())
     }
 
-    /// Returns the error that fenced the journal, if any.
+    /// Returns the write or sync error that has fenced the journal, if any. A fenced journal
+    /// accepts no more appends.
     pub fn fenced(&self) -> Option<String> {
         self.queue.fenced()
     }

@@ -21,7 +21,8 @@ const DISK_FACTOR: u64 = 2;
 const NODE_FACTOR: u64 = 3;
 /// Typical disk weight when no other node has any weight. Equals the configuration's default.
 const DEFAULT_DISK_WEIGHT: u64 = 100;
-/// The largest `1 / OUTLIER_DIVISOR` of the other nodes are ignored as outliers.
+/// When the typical weight of the data nodes is computed, the `1 / OUTLIER_DIVISOR` of them with
+/// the highest weights are ignored as outliers.
 const OUTLIER_DIVISOR: usize = 4;
 
 /// Typical weights among the other data nodes.
@@ -71,7 +72,7 @@ impl TypicalWeights {
         let within = u64::from(requested) <= (self.disk * DISK_FACTOR).min(node_headroom);
 
         match present {
-            // Lowering the weight attracts no data.
+            // A lower weight moves no data to this disk, so it needs no operator's approval.
             Some(present) if requested <= present => (requested, false),
             _ if within => (requested, false),
             Some(present) => (present, true),
@@ -92,8 +93,9 @@ fn largest_typical(values: impl Iterator<Item = u64>) -> Option<u64> {
     values.iter().rev().nth(outliers).copied()
 }
 
-/// Returns whether adding `zone` for this node would change how many slots of a replica set each zone may
-/// hold. The one node would then receive a slot of every placement group.
+/// Returns whether `zone` is new, and adding it would lower the number of slots of a replica set
+/// that one zone may hold. As the only node in the new zone, `node` would then receive a slot of
+/// every placement group.
 pub(crate) fn zone_changes_rows(node: &NodeName, zone: &ZoneName, topology: &Topology) -> bool {
     let of_others = topology
         .disks

@@ -182,8 +182,9 @@ impl Context<'_> {
         })
     }
 
-    /// Checks that the file may be stored at `place`, as an object or a multipart part. `staged` is
-    /// the number of its bytes already charged to the quota.
+    /// Checks that the file may be stored under the bucket and object name `place`, as an object or
+    /// as a part of a multipart upload. `staged` is the number of its bytes that already count
+    /// towards the bucket's quota.
     fn check_naming(
         &self,
         place: &(BucketName, ObjectName),
@@ -332,8 +333,9 @@ impl Context<'_> {
         Ok((new_file, tickets))
     }
 
-    /// Discards the chunk lists of `parts`, because the file already exists with identical lists. If the file
-    /// is new to `pool`, its existing lists take over the parts' references there.
+    /// Discards the chunk lists of the uploaded `parts`, because the file already exists with
+    /// identical lists. If the file is new to `pool`, the chunk references that the parts added
+    /// there are kept for the file. Otherwise they are released.
     fn drop_duplicate_lists(
         &mut self,
         parts: &[u64],

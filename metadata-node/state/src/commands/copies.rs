@@ -1,7 +1,9 @@
-//! Stores a mirror's copies of versions and delete markers. A copy's *origin* dates its original,
-//! and determines its position in the name's history.
+//! Stores a mirror's copies of versions and delete markers. A copy's *origin* is a version number
+//! that encodes when the original was written. It determines the copy's position among the versions
+//! of its name.
 //!
-//! A copy is dated like any write, so a writer cannot shorten a retention with an early origin.
+//! A copy's modification time is the time of copying, as for any write. A writer therefore cannot
+//! shorten a retention period by claiming an early origin.
 
 use wmall_proto::attributes::Attributes;
 use wmall_proto::file::{ObjectRecord, TrashRecord};
@@ -16,7 +18,8 @@ use crate::history::{HistoryEntry, check_retention, highest_origin};
 use crate::keys;
 
 impl Context<'_> {
-    /// Returns the lowest origin with which a copy becomes a name's latest version.
+    /// Returns the lowest origin (the original's time-based version number) that would make a
+    /// mirror's copy the latest version of this name.
     fn min_origin_for_latest(
         &self,
         bucket: &BucketName,
@@ -37,8 +40,9 @@ impl Context<'_> {
         Ok(latest + 1)
     }
 
-    /// Checks that no version uses `origin`, and returns whether the copy replaces the current
-    /// object. The origin of a deleted version may be reused for the same `file`.
+    /// Checks that a mirror's copy may use `origin` as its version number, and returns whether the
+    /// copy would become the latest version. No other version of the name may have that number,
+    /// except a deleted version of the same `file`.
     pub(super) fn check_origin(
         &self,
         bucket: &BucketName,

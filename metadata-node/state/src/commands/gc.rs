@@ -89,7 +89,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Removes `count` references from a chunk, and condemns it if none are left.
+    /// Removes `count` references from a chunk. If none are left, condemns the chunk, which
+    /// schedules its deletion after a grace period.
     pub(crate) fn release_chunk(
         &mut self,
         pool: PoolId,
@@ -139,8 +140,9 @@ impl Context<'_> {
         }
     }
 
-    /// Deletes the chunks that are still condemned by the entry that the leader saw. Does nothing while
-    /// deletion is suspended.
+    /// Deletes unreferenced chunks. Skips a chunk that has been referenced again since the leader
+    /// selected it, even if it is now unreferenced once more. Does nothing while deletion is
+    /// suspended.
     pub(crate) fn delete_chunks(&mut self, chunks: &[CondemnedChunk]) -> Outcome {
         if self.derived.counters.deletion_held {
             return Ok(Response::Done);

@@ -79,7 +79,8 @@ impl Context<'_> {
             .is_some_and(|policy| policy.cursor.is_none()))
     }
 
-    /// Voids all grants by changing their key.
+    /// Invalidates all read grants issued so far, by advancing the epoch from which the grant key
+    /// is derived.
     pub(crate) fn void_grants(&mut self) -> Result<(), StoreError> {
         if let Some(policy) = self.grant_policy()? {
             self.txn.put(
@@ -129,7 +130,9 @@ impl Context<'_> {
         })
     }
 
-    /// Sets the secret if there is none, and indexes some of the records that predate the policy.
+    /// Sets the secret for read grants if there is none. Then adds the next batch of objects,
+    /// versions and parts to the index of file references, which lacks those stored before indexing
+    /// began.
     pub(crate) fn prepare_grants(&mut self, random: &Secret) -> Outcome {
         let Some(mut policy) = self.grant_policy()? else {
             return Ok(Response::Done);

@@ -126,7 +126,8 @@ impl Context<'_> {
     }
 }
 
-/// Orders pins by how long they keep a file.
+/// Returns the time until which a pin keeps its file from deletion, for comparing pins: 0 for no
+/// pin, and the maximum for a pin that never expires.
 fn lasts_until(pin: Pin) -> u128 {
     match pin {
         Pin::None => 0,

@@ -59,7 +59,8 @@ impl Context<'_> {
         }
 
         if present == 0 && level >= GRANTS {
-            // A new cluster has no clients of earlier releases.
+            // Enforce read grants from the start in a new cluster, since it has no clients of
+            // earlier releases that lack support for them.
             self.set_grants(true)?;
         }
         self.derived.counters.feature_level = level;
@@ -111,19 +112,22 @@ impl State {
         }
     }
 
-    /// Like [`Self::check_role`], for gateways and the commands that serve them.
+    /// Fails unless the cluster's feature level supports gateways, access keys and public buckets.
+    /// See [`Self::check_role`] for when to call it.
     pub fn check_gateways(&self) -> Result<(), RpcError> {
         self.check_level_is_set()?;
         self.require_level(GATEWAYS, "gateways, access keys and public buckets")
     }
 
-    /// Like [`Self::check_role`], for turning read grants on or off.
+    /// Fails unless the cluster's feature level supports turning read grants on or off. See
+    /// [`Self::check_role`] for when to call it.
     pub fn check_grants(&self) -> Result<(), RpcError> {
         self.check_level_is_set()?;
         self.require_level(GRANTS, "read grants")
     }
 
-    /// Like [`Self::check_role`], for moves, lifecycle rules, mirrors and imported keys.
+    /// Fails unless the cluster's feature level supports moves between pools, lifecycle rules,
+    /// mirrors and imported keys. See [`Self::check_role`] for when to call it.
     pub fn check_lifecycle(&self) -> Result<(), RpcError> {
         self.check_level_is_set()?;
         self.require_level(
@@ -132,7 +136,8 @@ impl State {
         )
     }
 
-    /// Like [`Self::check_role`], for versions and the settings of S3 clients.
+    /// Fails unless the cluster's feature level supports object versions and the bucket settings
+    /// that S3 clients configure. See [`Self::check_role`] for when to call it.
     pub fn check_versions(&self) -> Result<(), RpcError> {
         self.check_level_is_set()?;
         self.require_level(
@@ -141,12 +146,14 @@ impl State {
         )
     }
 
-    /// Like [`Self::check_role`], for the commands that follow a restore.
+    /// Fails unless the cluster's feature level supports `AllowAccess` and `MergeRevocations`, the
+    /// commands that follow a metadata restore. See [`Self::check_role`] for when to call it.
     pub fn check_guarded_restores(&self) -> Result<(), RpcError> {
         self.require_level(wmall_proto::release::GUARDED_RESTORES, "holds on access")
     }
 
-    /// Like [`Self::check_role`], for storing the keyring of a sealed bucket. Also checks its size.
+    /// Fails if the keyring is too large, or the cluster's feature level does not support sealed
+    /// buckets. See [`Self::check_role`] for when to call it.
     pub fn check_keyring(&self, keyring: &[u8]) -> Result<(), RpcError> {
         const MAX_KEYRING_BYTES: usize = 64 << 10;
         wmall_proto::rpc::batch::check_limit(
@@ -158,7 +165,8 @@ impl State {
         self.require_level(SEALED_BUCKETS, "sealed buckets")
     }
 
-    /// Like [`Self::check_role`], for commands that earlier releases cannot decode.
+    /// Fails if the cluster's feature level does not support `command`, or if its attributes or
+    /// tags are invalid. See [`Self::check_role`] for when to call it.
     pub fn check_name_command(&self, command: &NameCommand) -> Result<(), RpcError> {
         match command {
             NameCommand::Import { .. } | NameCommand::Purge { .. } => {
@@ -198,8 +206,8 @@ impl State {
         }
     }
 
-    /// Rejects `features` below the level `needed`.
-    /// Internal and unstable.
+    /// Fails if the cluster's feature level is below `needed`. `features` names, for the error
+    /// message, what requires that level. Internal and unstable.
     #[doc(hidden)]
     pub fn require_level(&self, needed: u32, features: &str) -> Result<(), RpcError> {
         let level = self.feature_level();

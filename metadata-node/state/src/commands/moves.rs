@@ -67,7 +67,8 @@ impl Context<'_> {
         let mut others = row.holders().filter(|(slot, _)| *slot != planned.slot);
         let fits = node(&planned.to).is_some_and(|to| others.all(|(_, d)| node(&d) != Some(to)));
 
-        // Moving back to one of the slot's sources does not increase their number.
+        // A slot tracks at most `MAX_SOURCES` previous disks. Moving it back to one of them does
+        // not lengthen that list, so it is allowed even at the limit.
         let sources = row
             .sources
             .get(usize::from(planned.slot))
@@ -84,9 +85,10 @@ impl Context<'_> {
         let slot = usize::from(planned.slot);
         let from = row.slots[slot];
 
-        // The old disk counts as a source only if the slot was complete on it. If an earlier move is
-        // unfinished, pieces written since then exist only on the old disk. It is then kept with the earlier
-        // sources, and none of them counts.
+        // The old disk becomes a source to copy from. Its pieces count towards redundancy
+        // (`vouched`) only if the slot was complete on it. If an earlier move is unfinished, the
+        // pieces are spread over the old disk and the earlier sources, so all are kept and none is
+        // vouched for.
         let is_complete = row.dirty_at[slot].is_none() && row.sources[slot].is_empty();
         let mut sources = vec![Source {
             disk: from,
@@ -146,7 +148,8 @@ impl Context<'_> {
             .get(&(disk, group))
             .copied()
             .unwrap_or(0);
-        // Never release a source on the report of an untrusted disk.
+        // Keep the slot's previous disks until the new disk has every piece. If the new disk is
+        // quarantined, its claim to have them is not trusted.
         if row.dirty_at[slot].is_some() || tickets > 0 || !self.derived.topology.trusts(disk) {
             return Ok(());
         }
@@ -210,7 +213,8 @@ impl Context<'_> {
         }
     }
 
-    /// Stops counting the sources of every slot that has `disk` among its sources.
+    /// For every slot that is moving away from `disk`, stops counting the pieces on the slot's
+    /// previous disks (its sources) towards redundancy.
     pub(crate) fn distrust_source(&mut self, disk: DiskId) {
         let topology = self.derived.topology.clone();
         for (&pool, table) in &topology.pools {
@@ -227,7 +231,8 @@ impl Context<'_> {
         }
     }
 
-    /// Stops counting the sources of the slot in `group` that has `disk` among its sources, if there is one.
+    /// If a slot of `group` is moving away from `disk`, stops counting the pieces on that slot's
+    /// previous disks (its sources) towards redundancy.
     pub(crate) fn distrust_source_of(&mut self, group: PgKey, disk: DiskId) {
         let Some(mut row) = self.row(group) else {
             return;

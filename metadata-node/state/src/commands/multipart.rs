@@ -26,6 +26,7 @@ type BucketAndName = (BucketName, ObjectName);
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct StoredMultipart {
     pub(crate) place: BucketAndName,
+    /// Distinguishes the upload's bucket from other buckets that had or will have the same name.
     /// See [`Bucket::made_at`].
     pub(crate) made_at: u64,
     pub(crate) attributes: Attributes,
@@ -241,7 +242,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Stores an upload, and makes it due after `delay_ms`.
+    /// Stores a multipart upload's record, and reschedules its expiry to `delay_ms` from now.
     fn schedule_multipart(&mut self, id: &UploadId, mut upload: StoredMultipart, delay_ms: u64) {
         self.txn
             .remove(keys::due(upload.due_ms, &Due::Multipart(*id)));

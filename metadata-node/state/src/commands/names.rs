@@ -320,8 +320,8 @@ impl Context<'_> {
             VersionId::Null if self.txn.versioning(&bucket.name)? == Versioning::Off => {
                 self.index << 16
             }
-            // Number the version by its origin, so that a mirror's copy of a later version can sort
-            // after it.
+            // Number the version by when it was first written (its origin), not by the current
+            // time. A mirror's copy of a later version can then still sort after it.
             VersionId::Null if fate == ObjectDisposition::Kept && self.has_level(WHOLE_COPIES) => {
                 let origin = self
                     .txn

@@ -207,8 +207,9 @@ impl Context<'_> {
         let may_quarantine =
             |d: &DiskInfo| d.incarnation == incarnation && d.quarantined_ms.is_none();
 
-        // If this many disks fail, the cause is probably elsewhere, and quarantining more would leave too
-        // few.
+        // Quarantine at most `1 / QUARANTINE_DIVISOR` of the disks. If more fail their challenges,
+        // the fault is probably not in the disks, and quarantining them would leave too few in
+        // service.
         let disks = &self.derived.topology.disks;
         let quarantined = disks
             .values()

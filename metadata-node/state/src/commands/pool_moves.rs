@@ -13,7 +13,8 @@ use crate::file_pools::{check_destination, placement, space_in, unneeded_pools};
 use crate::keys;
 use crate::lists::{StoredFile, list_lengths};
 
-/// Maximum number of stored moves. The oldest one that has ended makes room for a new one.
+/// Maximum number of stored jobs that move objects between pools. At the limit, the oldest finished
+/// job is deleted to make room for a new job.
 const MAX_MOVES: usize = 64;
 
 impl Context<'_> {
@@ -166,8 +167,9 @@ impl Context<'_> {
         Ok(self.leave_pools(id, stored, &unneeded)?)
     }
 
-    /// Removes a file from the pools in `pools`. The file still needs its chunk lists, so its
-    /// references in those pools are released through orphaned copies of the lists.
+    /// Removes a file from `pools`. Chunk references are released by discarding a chunk list, but
+    /// the file still needs its lists for its other pools. So each list is copied, and the copy is
+    /// discarded.
     pub(crate) fn leave_pools(
         &mut self,
         id: &FileId,

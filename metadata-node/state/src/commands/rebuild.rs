@@ -28,9 +28,9 @@ use crate::recent::ChangedPart;
 use crate::txn::decode;
 use crate::{State, keys};
 
-/// Upper bound for the map version from which a rebuilt state takes its first log index. After a
-/// restore, the map version follows the clock, and a log index that large would overflow the
-/// version numbers of objects.
+/// Caps the first Raft log index of a rebuilt state, which is derived from the cluster map's
+/// version. After a restore, that version is based on a timestamp and is very large. Object version
+/// numbers are computed from the log index, and would overflow without the cap.
 const MAX_FIRST_INDEX: u64 = 1 << 32;
 
 /// The disks that store a piece of each chunk.
@@ -155,7 +155,8 @@ impl State {
                 .keys()
                 .map(|p| p.0)
                 .fold(counters.next_pool, Ord::max);
-            // Without a backup the nodes' releases are unknown. An operator raises the level again.
+            // Without a backup, the nodes' releases are unknown, so start at the oldest supported
+            // feature level. An operator can raise it later.
             counters.feature_level = counters.feature_level.max(Release::own().oldest_level);
 
             counters.tickets.clear();

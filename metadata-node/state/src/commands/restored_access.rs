@@ -29,7 +29,8 @@ impl State {
         Ok(self.store.get(keys::ACCESS_HELD)?.is_some())
     }
 
-    /// Returns whether a restore at this feature level puts anything on hold.
+    /// Returns whether a restore must suspend access until an operator's review: feature level
+    /// `level` supports that, and the metadata has access keys, public buckets or sharing settings.
     pub(crate) fn has_access_to_hold(&self, level: u32) -> Result<bool, StoreError> {
         let has = |prefix| {
             self.store

@@ -41,7 +41,8 @@ impl Context<'_> {
         };
 
         let (stored, _) = self.file(&old.file)?;
-        // With versioning, any writer can delete the successor first.
+        // Shared bytes are charged only to the newer version. With versioning, any writer could
+        // delete that version first and leave the bytes uncharged, so no bytes count as shared.
         if stored.record.chunk_size != file.chunk_size
             || self.txn.versioning(bucket)? != Versioning::Off
         {
@@ -73,7 +74,8 @@ impl Context<'_> {
         Ok(shared * u64::from(file.chunk_size))
     }
 
-    /// Returns the bytes for which the noncurrent version under `key` is not charged.
+    /// Returns how many bytes of the noncurrent version under `key` are exempt from the bucket's
+    /// quota, because it shares them with the object that replaced it.
     pub(crate) fn shared_bytes(&self, key: &[u8]) -> Result<u64, StoreError> {
         Ok(self.txn.get(&keys::shared_bytes(key))?.unwrap_or(0))
     }

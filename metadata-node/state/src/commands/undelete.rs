@@ -56,7 +56,8 @@ impl Context<'_> {
             .history_entry(bucket, name, VersionId::Number(version))?
             .is_some();
         if self.has_level(MARKER_UNDO) && !is_in_history {
-            // The bucket holds these bytes already, even if its quota has been lowered.
+            // Skip the quota check. The bucket already stores the removed object, so restoring it
+            // is allowed even if the quota has since been lowered.
             self.check_replaced_entry(bucket, name)?;
         } else {
             let counted = if is_in_history {

@@ -45,8 +45,9 @@ impl Context<'_> {
         Err(RpcError::new(ErrorCode::PreconditionFailed, why).into())
     }
 
-    /// Issues a version number. It follows the clock, so that a restore from a backup does not repeat a number, and stays
-    /// below 2⁵³ for JSON.
+    /// Issues the next object version number. It is based on the time in microseconds, so that no
+    /// number is reused after a restore from a backup. It stays below 2⁵³, so that JSON can
+    /// represent it exactly.
     pub(crate) fn next_version(&mut self) -> Result<u64, StoreError> {
         let number = (self.txn.get::<u64>(keys::LAST_VERSION)?.unwrap_or(0) + 1)
             .max(self.date_ms().saturating_mul(1000))
@@ -113,7 +114,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Returns the history entry that the next write of a name replaces.
+    /// Returns the history entry that the next write of a name would replace. That happens only
+    /// while versioning is suspended, and only to the version with the id `null`.
     fn replaced_entry(
         &self,
         bucket: &BucketName,
@@ -161,7 +163,8 @@ impl Context<'_> {
 
         let mut number = self.next_version()?;
         if self.has_level(WHOLE_COPIES) {
-            // A copy may come from a cluster whose clock is ahead.
+            // The history may contain a mirror's copy from a cluster whose clock is ahead. The new
+            // version must still get the highest number.
             number = self.txn.number_above_history(bucket, name, number)?;
         }
 

@@ -101,7 +101,8 @@ impl State {
         counters: &Counters,
         bucket: &BucketName,
     ) -> Result<QueryReply, QueryError> {
-        // The versions of replica sets start from the time of the last restore.
+        // A restore sets `rows_from` to its time in milliseconds, shifted left by 16 bits. Shifting
+        // back gives the time of the last restore.
         let restored_ms = counters.rows_from >> 16;
         Ok(QueryReply::MirrorCoverage(MirrorCoverage {
             continuous_since_ms: self.bucket(bucket)?.created_ms.max(restored_ms),

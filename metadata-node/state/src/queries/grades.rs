@@ -226,7 +226,8 @@ impl State {
                 return Ok(());
             };
 
-            // A ticket of a move source matters only if that source is the one that counts for the slot.
+            // While a slot moves, only one of its previous disks (the vouching source) counts
+            // towards redundancy. Ignore the tickets of its other previous disks.
             let slot = usize::from(ticket.slot);
             let counted_source = || {
                 row.vouching_source(slot)

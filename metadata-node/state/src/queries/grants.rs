@@ -27,8 +27,10 @@ impl State {
             .filter(|policy| policy.is_wanted))
     }
 
-    /// Returns the current key, if grants are enforced. Read it before the scopes that a grant depends on, so that a
-    /// grant based on earlier scopes has an earlier key.
+    /// Returns the key for issuing read grants, if grants are enforced.
+    ///
+    /// Call this before reading the user's scopes. Changing scopes also changes the key, so a grant
+    /// that is based on outdated scopes then has an outdated key too.
     pub fn grant_key(&self) -> Result<Option<GrantKey>, StoreError> {
         let ready = self
             .grant_policy()?
@@ -143,7 +145,9 @@ impl State {
         Ok(false)
     }
 
-    /// Returns the chunks of one grant, starting at the number `first`. The manifest blocks follow the last chunk.
+    /// Returns the ids of the chunks that one read grant covers: up to `GRANT_CHUNKS` of the file's
+    /// chunks, starting at index `first`. The file's manifest blocks are numbered after its last
+    /// data chunk.
     pub fn chunks_to_grant(&self, file: &FileId, first: u64) -> Result<Vec<ChunkId>, QueryError> {
         let StoredFile { record, lists } = self.stored_file(file)?;
         let wanted = GRANT_CHUNKS as usize;
@@ -171,7 +175,9 @@ impl State {
         Ok(chunks)
     }
 
-    /// Returns whether deletion is held after a restore, and each chunk is unknown or was found only by a rebuild.
+    /// Returns whether a metadata restore has lost the records of all these chunks. That is the
+    /// case if deletion is still on hold, and each chunk is either unknown or was added by a
+    /// rebuild.
     pub fn are_lost(&self, chunks: &[ChunkId]) -> Result<bool, StoreError> {
         let rebuilt_at = self
             .store

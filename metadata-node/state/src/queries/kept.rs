@@ -21,10 +21,11 @@ use crate::staged::StagedPart;
 use crate::txn::{Txn, decode, for_each_pair};
 use crate::{State, keys};
 
-/// Shared files or chunks beyond this number count as live, which bounds the scan's memory.
+/// Maximum number of files or chunks with several references that the scan tracks at once, which
+/// bounds its memory. Any others are treated as belonging to a current object.
 const MAX_SHARED: usize = 500_000;
 
-/// Why a reference exists, and when it ends.
+/// Why a file or chunk is still kept, and until when, in milliseconds since the Unix epoch.
 type Reference = (KeptFor, u64);
 
 /// The files or chunks for which the scan has seen some, but not all, references.
@@ -124,8 +125,8 @@ impl State {
             found: KeptChunks::new(),
         };
 
-        // Chunks only move towards deletion, so scanning the last stage first counts no chunk
-        // twice.
+        // Scan the condemned chunks first. A chunk can move closer to deletion during the scan, so
+        // starting with the stage nearest to deletion avoids counting it twice.
         for_each_pair(
             store,
             keys::CONDEMNED,

@@ -241,7 +241,8 @@ fn tolerable_losses(
     };
 
     let own = row.slot_of(disk).map(usize::from);
-    // The disk's own slot is clean, but it does not count for the chunks that have tickets.
+    // If the disk's slot is not dirty, the chunks to backfill are those with repair tickets. The
+    // disk lacks them, so do not count its slot as a live piece.
     let ticketed = own.filter(|slot| row.dirty_at[*slot].is_none());
     let facts = places.row_facts(row);
     let live = |slot: &usize| facts[*slot].state == PieceState::Live && Some(*slot) != ticketed;

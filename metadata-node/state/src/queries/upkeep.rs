@@ -38,7 +38,8 @@ pub struct DueMove {
 /// The moves and expiries that are due in one page of a bucket's objects.
 #[derive(Default)]
 pub struct DuePage {
-    /// The bucket's `made_at`.
+    /// Identifies the scanned bucket by its `made_at` value, which differs between buckets that
+    /// reuse a name.
     pub bucket: u64,
     pub moves: BTreeMap<FileId, DueMove>,
     pub expired: Vec<(ObjectName, Item)>,
@@ -116,7 +117,8 @@ impl State {
         Ok(Txn::new(&*self.store).rules(bucket)?)
     }
 
-    /// Returns the usage samples as they would be without moves and expiries.
+    /// Returns the usage samples with the space that moves and expiries have freed added back, so
+    /// that they show the underlying growth.
     pub fn gross_samples(&self) -> Result<Vec<UsageSample>, StoreError> {
         let freed = BTreeMap::from_iter(self.store.scan(keys::FREED, None, usize::MAX)?);
         let mut samples = self.samples();
@@ -204,8 +206,9 @@ impl State {
 
     /// Plans the move of a version's file, or returns `None` if nothing would change.
     ///
-    /// Also returns `None` for a file with several names that the bucket has already moved to a
-    /// pool in `later`, so that two rules do not move the file back and forth.
+    /// `later` lists the destination pools of the rules whose minimum age is at least the current
+    /// rule's. If a file with several names is already in another of those pools, this also returns
+    /// `None`, so that two rules do not move the file back and forth.
     fn due_move(
         &self,
         bucket: &Bucket,

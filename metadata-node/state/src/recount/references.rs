@@ -26,7 +26,8 @@ pub(super) struct References {
     /// For each list, the index of its owner's set in `pool_sets` plus one, or 0 if the owner has
     /// not been seen. Stored in pages of consecutive list numbers.
     pools_of_lists: BTreeMap<u64, Box<[u16; LISTS_PER_PAGE as usize]>>,
-    /// Lists that came before their owners.
+    /// Chunk lists that were read before the file, staged part or queued release that owns them.
+    /// Their chunks are counted once the owner shows which pools they are in.
     unowned: BTreeMap<u64, Vec<ChunkId>>,
 }
 

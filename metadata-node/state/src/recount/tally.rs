@@ -11,7 +11,8 @@ const MAX_TRACKED_KEYS: usize = 100_000;
 pub(super) struct Tally<K> {
     /// The expected and the actual count for each key. `None` once there are too many keys.
     named: Option<BTreeMap<K, [u64; 2]>>,
-    /// The sum of each key's hash times its difference. It is zero if all counts agree.
+    /// The wrapping sum, over all keys, of the key's hash times its expected count minus its actual
+    /// count. It is zero if all counts agree.
     fingerprint: u128,
 }
 

@@ -73,7 +73,8 @@ impl Context<'_> {
 
         let mut counted = Vec::with_capacity(row.slots.len());
         for slot in 0..row.slots.len() {
-            // Until a move completes, its source counts for the chunks committed before the move started.
+            // While a slot moves to a new disk, the previous disk (the source) still counts as
+            // holding the chunks that were committed before the move started.
             let source = row
                 .vouching_source(slot)
                 .filter(|s| record.committed_at <= s.since);
@@ -141,8 +142,9 @@ impl Context<'_> {
             (0..row.slots.len() as u8).partition(|&slot| is_held(slot));
         self.check_digests(pool, table.pool.scheme, &chunk.id, &chunk.digests, &held)?;
 
-        // An upload that started before a move has a receipt from the source. The source keeps its pieces
-        // until the slot's new disk has them.
+        // An upload that started before a slot moved has a receipt from the slot's previous disk,
+        // the source. That receipt counts, because the source keeps its pieces until the new disk
+        // has them.
         let by_source = |slot: &u8| {
             row.sources[usize::from(*slot)]
                 .iter()

@@ -25,7 +25,8 @@ impl Context<'_> {
 
         let mut draft = self.derived.draft.clone();
         draft.weights.retain(|(d, _)| *d != disk);
-        // Staging the current weight declines the disk's pending request for more.
+        // An unchanged weight is staged only if the disk has requested another weight that awaits
+        // approval. Applying the draft then declines that request.
         if weight != present || waits {
             draft.weights.push((disk, weight));
             draft.weights.sort_unstable();

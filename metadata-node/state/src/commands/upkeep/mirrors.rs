@@ -77,7 +77,9 @@ impl Context<'_> {
         let times = passes.entry(name.into()).or_default();
         match completed_in_ms {
             None => times.latest_ms = self.date_ms(),
-            // The report may have been delayed, or another process may have begun a pass since.
+            // Record when the completed pass started, using the earlier of two estimates. Now minus
+            // the pass's duration is too late if the report was delayed. The last recorded start is
+            // too late if another process has begun a pass since.
             Some(ms) => times.complete_ms = times.latest_ms.min(self.date_ms().saturating_sub(ms)),
         }
 
