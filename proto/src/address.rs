@@ -85,11 +85,13 @@ impl Address {
     /// Returns the socket address to bind. For a host name or a public IPv4 address, that is every interface.
     pub fn to_bind(&self) -> SocketAddr {
         match self.host {
-            // The shared range of RFC 6598, which VPNs use.
+            // Addresses in 100.64.0.0/10, the shared range of RFC 6598, are used by VPNs. Bind them
+            // directly, like private addresses.
             Host::Ip(IpAddr::V4(ip)) if matches!(ip.octets(), [100, 64..128, ..]) => {
                 SocketAddr::from((ip, self.port))
             }
-            // A public address often belongs to a NAT, and not to the machine.
+            // A public IPv4 address often belongs to a NAT router and not to this machine, so bind
+            // every interface instead.
             Host::Ip(IpAddr::V4(ip))
                 if !(ip.is_private() || ip.is_loopback() || ip.is_link_local()) =>
             {

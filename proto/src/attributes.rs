@@ -72,12 +72,12 @@ pub enum Purpose {
         /// The job whose progress includes this move. `None` for a lifecycle rule.
         job: Option<u64>,
     },
-    /// A mirror's copy of a version.
+    /// The file is the content of an object version that a mirror copies from another bucket.
     /// Internal and unstable.
     #[doc(hidden)]
     Copy { origin: u64, has_attributes: bool },
-    /// New pieces of a file that the pool already lists. No object changes.
-    /// Internal and unstable.
+    /// The commit only supplies new pieces, to repair a file that is already recorded in the pool.
+    /// No object changes. Internal and unstable.
     #[doc(hidden)]
     Repair,
 }

@@ -38,13 +38,13 @@ pub enum CapacityLevel {
 }
 
 impl CapacityLevel {
-    /// Ratio, in millionths, at which a warning is raised.
+    /// Cluster fullness (the completeness ratio), in millionths, at which a warning is raised.
     pub const WARNING_PPM: u64 = 700_000;
-    /// Ratio, in millionths, at which the warning becomes an error.
+    /// Cluster fullness, in millionths, at which the capacity warning becomes an error.
     pub const DANGER_PPM: u64 = 850_000;
-    /// Ratio, in millionths, at which client writes are rejected.
+    /// Cluster fullness, in millionths, at which client writes are rejected.
     pub const WRITES_STOP_PPM: u64 = 900_000;
-    /// Ratio, in millionths, at which the ledger's writes are rejected.
+    /// Cluster fullness, in millionths, at which the ledger's writes are rejected.
     pub const LEDGER_STOPS_PPM: u64 = 950_000;
 
     /// Returns the level for a completeness ratio given in millionths.
@@ -125,7 +125,7 @@ impl CapacityReport {
         self.overall_ppm >= Self::NO_ROOM_PPM
     }
 
-    /// Returns the ratio after `bytes` more are written.
+    /// Returns how full the cluster would be, in millionths, after `bytes` more are written.
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn ratio_with(&self, bytes: u64) -> u64 {
@@ -139,12 +139,14 @@ impl CapacityReport {
         share.min(Self::NO_ROOM_PPM.into()) as u64
     }
 
-    /// Returns the ratio up to which moves between pools may fill the cluster.
+    /// Returns the cluster fullness, in millionths, at which moving objects between pools must
+    /// stop.
     ///
-    /// A move that needs more space permanently stops just below the danger level. A move that
-    /// saves space needs extra space only temporarily, and stops just below the warning level,
-    /// which leaves the rest to users and to repair. In a fuller cluster, such a move may take a
-    /// quarter of the space that is left until writes stop.
+    /// - If the move does not save space, the limit is just below the danger level.
+    /// - If the move saves space, it needs extra space only temporarily. The limit is then just
+    ///   below the warning level, which leaves the rest to users and to repair. In a fuller cluster
+    ///   the limit is higher: the live data plus a quarter of the space that is left until writes
+    ///   stop.
     ///
     /// `released_bytes` is the size of the data that awaits deletion. Internal and unstable.
     #[doc(hidden)]
@@ -224,8 +226,9 @@ pub struct Forecast {
 }
 
 impl Forecast {
-    /// Returns the milliseconds until the ratio reaches 0.70 with 10% probability. Returns `None` if it is
-    /// already reached or more than 100 years away.
+    /// Returns a pessimistic estimate of the milliseconds until the cluster is 70% full, which
+    /// raises a warning. There is a 10% chance that it happens sooner. Returns `None` if that level
+    /// is already reached or more than 100 years away.
     pub fn alarm_in_ms(&self, now_ms: u64) -> Option<u64> {
         let alarm = self
             .crossings

@@ -99,7 +99,8 @@ pub enum TicketReason {
     BadPiece,
 }
 
-/// A piece that a disk has to fetch, because of a repair ticket or a dirty slot.
+/// A piece that a disk has to fetch, either because it has a repair ticket, or because the disk's
+/// slot is marked dirty, which means that its whole placement group must be checked.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MissingPiece {
     /// Pool of the chunk.

@@ -6,8 +6,10 @@
 /// Clock skew of a node, in milliseconds, above which health reports a finding.
 pub const CLOCK_SLACK_MS: u64 = 10_000;
 
-/// How far, in milliseconds, an upload's start may be ahead of the cluster clock. Also how far an upload
-/// fence may be ahead of a data node's own clock minus the upload grace period.
+/// Maximum time, in milliseconds, by which an upload's start may be ahead of the cluster clock.
+///
+/// The same tolerance applies to the upload fence. A data node expects the fence at its own clock
+/// minus the upload grace period, and allows it to be this much later.
 pub const UPLOAD_SKEW_MS: u64 = 3_600_000;
 
 /// Speed of the cluster clock while it catches up, as a multiple of the leader's monotonic clock.
@@ -16,8 +18,9 @@ pub const CATCH_UP_RATE: u64 = 2;
 /// How long a caller may retry a command, in milliseconds of its own monotonic clock.
 pub const LONGEST_RETRY_MS: u64 = 60_000;
 
-/// How long a command's response is cached, in milliseconds of the cluster clock since the request was
-/// created. Covers the longest retry while that clock is catching up, plus the caller's allowed skew.
+/// How long a command's response is cached for retries, in milliseconds of the cluster clock since
+/// the request was created. The response must outlast the longest retry even if the cluster clock
+/// is running fast to catch up, and the caller's clock is off by the allowed skew.
 pub const ANSWERS_KEPT_MS: u64 = LONGEST_RETRY_MS * CATCH_UP_RATE + CLOCK_SLACK_MS;
 
 /// How far, in milliseconds, a request's creation time may be ahead of the cluster clock.

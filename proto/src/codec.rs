@@ -14,9 +14,11 @@ pub const MAX_MESSAGE: usize = 8 << 20;
 /// Length prefix that announces a trace context. It is followed by the 24-byte context, then by the request's
 /// frame. No real frame has this length.
 pub const TRACED: [u8; 4] = [0xff; 4];
-/// Precedes a request, and its trace context, if a metadata follower should forward the request to its leader.
+/// Marker that asks a metadata follower to forward the request to its leader. It is sent before the
+/// request and before any trace context.
 pub const FORWARD: [u8; 4] = [0xfe, 0xff, 0xff, 0xff];
-/// Precedes a response any number of times. It tells the caller that data for the call is still being transferred.
+/// Marker that tells the caller that data for its call is still being transferred. A server may
+/// send it any number of times before the response.
 pub const PROGRESS: [u8; 4] = [0xfd, 0xff, 0xff, 0xff];
 
 /// Error from decoding a message.

@@ -13,7 +13,7 @@ use crate::attributes::Attributes;
 use crate::file::ObjectRecord;
 use crate::versions::{Properties, VersionId};
 
-/// The `max_lag_ms` of a mirror that reports its passes, but is not monitored.
+/// Value of `max_lag_ms` for a mirror that reports its progress, but is never flagged as lagging.
 pub const UNMONITORED: u64 = u64::MAX;
 
 /// A version or a delete marker, as it is stored.
@@ -24,7 +24,8 @@ pub struct VersionRecord {
     pub origin: u64,
     /// `None` for a delete marker.
     pub content: Option<VersionContent>,
-    /// The version's properties. Their lock does not include the bucket's retention.
+    /// The version's properties. The lock in them is only the version's own, without the retention
+    /// period that the bucket imposes.
     pub properties: Properties,
 }
 
@@ -36,7 +37,8 @@ pub struct VersionContent {
     pub attributes: Option<Attributes>,
 }
 
-/// When a mirror's passes began, in milliseconds since the Unix epoch.
+/// Start times of a mirror's passes, in milliseconds since the Unix epoch. A pass is one round of
+/// copying the bucket.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PassTimes {
     pub latest_ms: u64,

@@ -84,8 +84,9 @@ pub enum FeedPage {
 }
 
 impl FeedPage {
-    /// Defers the page's items when they do not fit in a response: returns an empty page at `position` with
-    /// `more` set.
+    /// Postpones the page's items because they do not fit in the response. Returns an empty page at
+    /// `position` with `more` set, so that the data node asks again. A page without items is
+    /// returned unchanged.
     pub fn put_off(self, position: u64) -> Self {
         match self {
             Self::Items { items, .. } if !items.is_empty() => Self::Items {

@@ -46,7 +46,8 @@ impl std::fmt::Debug for GrantKey {
     }
 }
 
-/// A permission to read consecutive chunks of a file. The manifest blocks follow the file's last chunk.
+/// A permission to read consecutive chunks of a file. For this purpose, the file's manifest blocks
+/// count as further chunks after its last chunk.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Grant {
     /// See [`GrantKey::epoch`].
@@ -73,7 +74,8 @@ pub struct Pass {
 }
 
 impl Grant {
-    /// Returns the pass for the grant's chunk with this index.
+    /// Returns the `Pass` that a caller presents to read chunk `index`, counted from the grant's
+    /// first chunk. Returns `None` if the index is out of range.
     pub fn pass(&self, index: usize) -> Option<Pass> {
         let Self {
             epoch,

@@ -108,8 +108,9 @@ pub fn chain_halt(findings: &[Finding]) -> Option<&Finding> {
         .find_map(|code| findings.iter().find(|finding| finding.code == *code))
 }
 
-/// Replaces the advice of `DELETION_HELD` while a chain's archive may depend on data that the restored
-/// metadata does not list.
+/// Changes the advice of any `DELETION_HELD` finding to tell the operator not to allow deletion
+/// yet. After a metadata restore, a chain's archive may depend on data that the restored metadata
+/// does not list.
 pub fn keep_deletion_held(findings: &mut [Finding]) {
     for finding in findings
         .iter_mut()
@@ -122,7 +123,8 @@ pub fn keep_deletion_held(findings: &mut [Finding]) {
 /// Code of the finding of [`access_health`].
 pub const ACCESS_HELD: &str = "ACCESS_HELD";
 
-/// Returns a finding while access keys and public buckets are on hold.
+/// Returns the `ACCESS_HELD` finding if `is_held` is set. That means that gateways reject all
+/// access keys and public access until an operator has reviewed them after a metadata restore.
 pub fn access_health(is_held: bool) -> Vec<Finding> {
     Vec::from_iter(is_held.then(|| {
         Finding {

@@ -12,8 +12,8 @@ pub struct DiskHolding {
     pub node: NodeName,
     /// The key with which the disk signs its receipts.
     pub key: [u8; 32],
-    /// Stored bytes, by the number of losses that their pool tolerates: none, one, and more than
-    /// one.
+    /// Bytes on the disk, split by the redundancy of their pool. The three entries are for pools
+    /// that survive the loss of no piece of a chunk, of one piece, and of more than one.
     ///
     /// The figures are estimated from the number of committed pieces. Pieces are excluded if they
     /// have a repair ticket, or if their slot is still being copied or checked.
@@ -30,7 +30,8 @@ pub struct DiskHolding {
 /// All disks, as the leader sees them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Holdings {
-    /// A random number that changes whenever the counts of challenges restart, as with every new leader.
+    /// Identifies the period over which storage challenges have been counted. It is a random number
+    /// that changes whenever the counts restart from zero, for example under a new leader.
     pub tally: u64,
     /// The disks.
     pub disks: Vec<DiskHolding>,

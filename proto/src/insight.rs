@@ -44,8 +44,8 @@ pub struct UsageRecord {
     pub buckets: BTreeMap<String, u64>,
 }
 
-/// Why the cluster keeps a chunk that no current object references. A shared chunk counts under the
-/// first reason that applies.
+/// Why the cluster keeps a chunk that no current object references. If several reasons apply to one
+/// chunk, it is counted only under the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeptFor {
     OldVersion,

@@ -180,8 +180,8 @@ pub enum Operation {
         /// Change to make.
         change: JobChange,
     },
-    /// Puts a node into maintenance. While it is down, only chunks that one more failure would lose are
-    /// repaired.
+    /// Puts a node into maintenance. While the node is down, its chunks are repaired only if one
+    /// more failure would lose them.
     Maintenance {
         /// Name of the data node.
         node: NodeName,
@@ -201,7 +201,8 @@ pub enum Operation {
     },
     /// Removes an empty, permanently retired disk from the cluster map.
     Forget(NodeOrDisk),
-    /// Releases a disk from quarantine. Its pieces count only after they have been rechecked.
+    /// Releases a disk from quarantine. Its pieces count towards redundancy again only after they
+    /// have been rechecked.
     Release(NodeOrDisk),
     /// Raises the cluster's feature level. Rejected unless every process supports the new level.
     RaiseFeatureLevel(u32),

@@ -30,7 +30,8 @@ pub struct Destination {
     pub bytes_per_second: Option<u64>,
 }
 
-/// A request to move objects, with their removed versions.
+/// A request to move a bucket's objects to another pool, together with their removed versions that
+/// can still be restored.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MoveRequest {
     /// The objects' bucket.
@@ -236,7 +237,8 @@ impl LifecycleRule {
         }
     }
 
-    /// Returns the age at which the rule acts. Retention postpones an expiry.
+    /// Returns the age in milliseconds that an object must reach before the rule acts on it. For a
+    /// rule that expires objects, this is at least the bucket's retention period.
     pub fn age_ms(&self, bucket: &BucketRules) -> u64 {
         self.objects
             .older_than_ms

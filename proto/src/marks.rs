@@ -14,7 +14,7 @@ pub struct Mark(&'static str);
 impl Mark {
     pub const NO_BUCKET: Self = Self("there is no bucket");
     pub const NO_UPLOAD: Self = Self("there is no multipart upload");
-    /// The output of the first release's `wmall get`.
+    /// Start of the error that the first release's `wmall get` prints for a missing file.
     pub const NO_FILE_IN_FORMAT_1: Self = Self("error[not_found]: there is no file");
     pub const UNDECRYPTABLE: Self = Self("the file cannot be decrypted");
     pub const UNCONFIRMED: Self = Self("unconfirmed: ");

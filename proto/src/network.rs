@@ -73,7 +73,8 @@ pub struct NetworkStatus {
 
 /// The health checks of one service's network. A failure is a warning.
 pub struct NetworkChecks {
-    /// The codes for a broken link, and for a critical site.
+    /// The two finding codes: first for a broken link, then for a site whose loss would stop the
+    /// service.
     pub codes: [&'static str; 2],
     service: &'static str,
     placement_advice: &'static str,
@@ -93,7 +94,9 @@ pub const CHAIN_NETWORK: NetworkChecks = NetworkChecks {
 };
 
 impl NetworkStatus {
-    /// Groups the nodes into sites, and asks `is_critical` about each. A network with one site has no critical site.
+    /// Creates the status from the measured `links`. Groups the nodes into sites, and calls
+    /// `is_critical` to learn whether losing a site would stop the service. If there is only one
+    /// site, it is not reported as critical.
     pub fn new(links: Vec<Link>, is_critical: impl Fn(&BTreeSet<String>) -> bool) -> Self {
         let mut status = Self {
             links,
@@ -158,8 +161,9 @@ impl NetworkStatus {
             .count()
     }
 
-    /// Returns the largest subset of `nodes` in which every node reaches at least `quorum` members.
-    /// Voters that all exchange messages need such a subset to make progress.
+    /// Returns the largest subset of `nodes` in which every node can reach at least `quorum` nodes
+    /// of the subset, counting itself. A consensus protocol in which all voters exchange messages
+    /// cannot make progress if this subset is empty.
     pub fn core(&self, mut nodes: BTreeSet<String>, quorum: usize) -> BTreeSet<String> {
         while let Some(cut_off) = nodes
             .iter()

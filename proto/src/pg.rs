@@ -125,7 +125,9 @@ impl PgRow {
             .map(|i| i as u8)
     }
 
-    /// Returns the source whose pieces count while `slot` is moving, if there is one.
+    /// Returns a disk that held `slot` before its current move and is known to have the slot's
+    /// pieces. Those pieces count towards redundancy during the move. Returns `None` if there is no
+    /// such disk.
     pub fn vouching_source(&self, slot: usize) -> Option<Source> {
         self.sources.get(slot)?.iter().find(|s| s.vouched).copied()
     }
@@ -135,12 +137,14 @@ impl PgRow {
         self.slots.iter().position(|&d| d == disk).map(|i| i as u8)
     }
 
-    /// Returns the dirty mark of the disk's slot, or `None` if the disk has no slot or the slot is clean.
+    /// Returns the last Raft index at which the disk's slot may have lost pieces without a repair
+    /// ticket. Returns `None` if the disk has no slot, or the slot is not marked dirty.
     pub fn dirty_mark(&self, disk: DiskId) -> Option<u64> {
         self.dirty_at[usize::from(self.slot_of(disk)?)]
     }
 
-    /// Returns the slot assigned to the disk, unless that slot is dirty.
+    /// Returns the slot assigned to the disk, unless that slot is marked dirty, which means that it
+    /// may have lost pieces.
     pub fn clean_slot_of(&self, disk: DiskId) -> Option<u8> {
         self.slot_of(disk)
             .filter(|slot| self.dirty_at[usize::from(*slot)].is_none())

@@ -65,9 +65,12 @@ pub const GATEWAYS: u32 = 5;
 pub const GRANTS: u32 = 6;
 /// The first level with sealed buckets.
 pub const SEALED_BUCKETS: u32 = 6;
-/// The first level at which clients store attributes, which bind sealed objects and hold the keys of private records.
+/// The first feature level at which clients, and not only gateways, may store attributes with an
+/// object. Clients use attributes to bind a sealed object to its name, and to hold the keys of
+/// private records.
 pub const CLIENT_ATTRIBUTES: u32 = 7;
-/// The first level at which a replaced version is not charged for the chunks that its successor shares.
+/// The first feature level at which chunks that a replaced object version shares with the next
+/// version count only once towards the bucket's quota.
 pub const SHARED_VERSIONS: u32 = 7;
 /// The first level at which a metadata restore suspends access keys and public buckets, and merges
 /// the revocations known to the data nodes.
@@ -82,20 +85,20 @@ pub const VERSIONS: u32 = 7;
 /// The first level at which followers forward join requests. Internal and unstable.
 #[doc(hidden)]
 pub const FORWARDED_JOINS: u32 = 8;
-/// The first level at which copied objects record their origin, and a copy can repair a lost file.
-/// Internal and unstable.
+/// The first feature level at which a mirror's copy of an object records when the original was
+/// written, and a copy can be used to repair a lost file. Internal and unstable.
 #[doc(hidden)]
 pub const WHOLE_COPIES: u32 = 8;
-/// The first level at which periods start by the wall clock while the cluster clock lags.
-/// Internal and unstable.
+/// The first feature level at which the periods that users set start at wall-clock time if the
+/// cluster clock lags behind it. Internal and unstable.
 #[doc(hidden)]
 pub const WALL_CLOCK: u32 = 8;
 /// The first level at which lifecycle expiry waits for mirrors and records an event. Internal and
 /// unstable.
 #[doc(hidden)]
 pub const GUARDED_EXPIRY: u32 = 8;
-/// The first level at which an undelete removes delete markers, and needs no quota.
-/// Internal and unstable.
+/// The first feature level at which undeleting an object removes its delete markers, and succeeds
+/// even if the bucket's quota is used up. Internal and unstable.
 #[doc(hidden)]
 pub const MARKER_UNDO: u32 = 8;
 /// The first level that stores a lifecycle configuration as it was written.

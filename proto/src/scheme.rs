@@ -98,7 +98,8 @@ impl Scheme {
         }
     }
 
-    /// Returns true if readers use this slot while all nodes respond. The other slots are rarely read.
+    /// Returns true if `slot` is among the slots that readers of `chunk` try first. The other slots
+    /// are rarely read while all nodes respond.
     pub fn is_asked_first(self, chunk: &ChunkId, slot: u8) -> bool {
         let first = self.first_slot(chunk);
         (first..first + self.needed()).contains(&usize::from(slot))

@@ -13,10 +13,11 @@ pub struct Bounds {
     pub room: u64,
     /// Maximum that one principal may use.
     pub most: u64,
-    /// Part of `room` that is set aside for principals that use at most `first`, so that heavy users cannot
-    /// starve new ones.
+    /// Part of the shared capacity `room` that only light users may take, so that heavy users
+    /// cannot starve newcomers. A light user is a principal whose total usage is at most `first`.
     pub kept: u64,
-    /// Usage up to which a principal may draw on `kept`.
+    /// Maximum total usage at which a principal counts as a light user, and may take from the
+    /// capacity that `kept` sets aside.
     pub first: u64,
     /// Extra capacity on top of `room`, for the cluster's own nodes and for operators.
     pub reserve: u64,

@@ -67,7 +67,7 @@ impl Permission {
         }
     }
 
-    /// Returns the level of a scope that includes the permission.
+    /// Returns the lowest access level to a bucket that includes this permission.
     pub fn access(self) -> Access {
         if matches!(self, Self::Write | Self::Delete | Self::DeleteVersions) {
             Access::Write
@@ -127,7 +127,7 @@ impl std::fmt::Display for Right {
 pub struct PublicBlock {
     /// The bucket cannot be made public.
     pub rejects_public: bool,
-    /// The bucket does not count as public.
+    /// If set, the bucket is treated as private even if it has been made public.
     pub ignores_public: bool,
     /// Rights for everyone (`--anyone`) cannot be granted.
     pub rejects_rights: bool,
@@ -135,7 +135,8 @@ pub struct PublicBlock {
     pub ignores_rights: bool,
 }
 
-/// Who may use a bucket without a scope.
+/// The access that a bucket itself grants to callers, in addition to what their users' scopes
+/// allow.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Sharing {
     /// Rights that the bucket grants.
@@ -152,7 +153,8 @@ pub enum Document {
     Cors,
     /// The bucket's tags.
     Tags,
-    /// The policy from which the rights were derived. Any other change of the rights removes it.
+    /// The S3 bucket policy from which the bucket's rights were derived. The text is deleted when
+    /// the rights are changed in any other way.
     Policy,
     /// The lifecycle configuration that an S3 client last wrote. The rules may have changed since.
     /// Internal and unstable.

@@ -36,8 +36,10 @@ pub const MAX_ROWS_BYTES: usize = 6_500_000;
 
 /// Returns the bytes that a replica set of `width` slots counts towards [`MAX_ROWS_BYTES`].
 ///
-/// This is the larger of its size in memory, which counts during decoding, and its encoded size with all
-/// slots dirty, as after a restore. Moving slots are limited separately.
+/// This is the larger of two sizes. One is the size in memory, which the decoder counts against the
+/// message limit. The other is the encoded size when every slot is marked dirty, as after a
+/// metadata restore. Slots that are moving need more bytes, and `MAX_MOVING` limits them
+/// separately.
 pub fn row_bytes(width: usize) -> usize {
     size_of::<PgRow>().max(32 + 21 * width)
 }
@@ -267,8 +269,9 @@ impl Topology {
         self.pools.get(&pool)?.rows.get(pg.0 as usize)
     }
 
-    /// Returns the dirty mark of the disk's slot in a placement group, or `None` if the disk has no slot
-    /// there or the slot is clean.
+    /// Returns the last Raft index at which the disk's slot in `group` may have lost pieces without
+    /// a repair ticket. Returns `None` if the disk has no slot there, or the slot is not marked
+    /// dirty.
     pub fn dirty_at(&self, group: PgKey, disk: DiskId) -> Option<u64> {
         self.row(group)?.dirty_mark(disk)
     }

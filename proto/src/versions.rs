@@ -16,7 +16,8 @@ use crate::resolved::{Condition, ResolvedObject};
 use crate::schema::text_schema;
 use crate::{BucketName, ErrorCode, ObjectName, PoolName, RpcError};
 
-/// The [`due_ms`](crate::file::TrashRecord::due_ms) of a noncurrent version: the end of the year 9999.
+/// Expiry time that stands for "never": the end of the year 9999. A noncurrent version has it as
+/// its [`due_ms`](crate::file::TrashRecord::due_ms).
 pub const KEPT_MS: u64 = 253_402_300_799_000;
 /// Maximum number of tags of an object.
 pub const MAX_TAGS: usize = 10;
@@ -219,7 +220,8 @@ impl Properties {
     ///
     /// Fails with `OutOfBounds` if the list of parts is too long or the tags are invalid.
     pub fn check(&self, size: u64) -> Result<(), RpcError> {
-        // A part has at least 5 MiB, and its size and checksum take up to 40 bytes.
+        // Limit the encoded list by the number of parts that an object of this size can have. A
+        // part is at least 5 MiB long, and its entry (size and checksum) takes up to 40 bytes.
         if self.parts.len() as u64
             > 256 + 48 * (size / (5 << 20)).min(crate::attributes::MAX_PART_NUMBER.into())
         {
@@ -285,8 +287,9 @@ pub enum VersionChange {
     },
     /// Sets or lifts the legal hold.
     Hold(bool),
-    /// Adds a mirror's copy of the delete marker with this origin.
-    /// Internal and unstable.
+    /// Adds a delete marker that a mirror copies from another bucket. The value is the time at
+    /// which the original marker was written, in microseconds since the Unix epoch. Internal and
+    /// unstable.
     #[doc(hidden)]
     CopyMarker(u64),
 }
@@ -364,7 +367,8 @@ pub struct VersionListing {
     pub bucket: BucketName,
     /// Only names that start with this prefix are listed.
     pub prefix: String,
-    /// Separator between the levels of a name. An empty one groups nothing.
+    /// Separator between the levels of a name, such as `/`. If it is empty, names are not grouped
+    /// by common prefix.
     pub delimiter: String,
     /// The listing continues after this name or common prefix.
     pub after: Option<ObjectName>,

@@ -46,7 +46,8 @@ impl BatchLoad {
                 if n % BURST == 0 {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
-                // With this condition, a retry that took effect twice would fail.
+                // Require that the object does not exist yet. If a retried upload were committed
+                // twice, the second commit would then fail, and `check` would notice.
                 let options = PutOptions {
                     object: Some((bucket, name)),
                     condition: Condition::Absent,

@@ -1,4 +1,5 @@
-//! Searches everything that a devnet's nodes store or report for a marked plaintext.
+//! Searches everything that a devnet's nodes store or report for a known piece of plaintext, so
+//! that a test can detect leaks of confidential data.
 
 use std::process::Command;
 

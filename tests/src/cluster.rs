@@ -202,7 +202,8 @@ impl Cluster {
         let config = self.signer_config(args);
         let failed = wmall_fails(&self.args(&config, args));
 
-        // The error names a transaction that may still execute.
+        // After a timeout, the error message has the id of a transaction that may still execute.
+        // Have the observer check that it does not stay pending forever.
         if failed.stderr.contains("error[timeout]") {
             for id in failed
                 .stderr
@@ -407,7 +408,8 @@ impl Cluster {
         self.devnet("start", node, &[]);
     }
 
-    /// Limits the slots that `member`, when it is the leader, moves to one disk concurrently.
+    /// Reconfigures the metadata node `member` so that, as the leader, it moves at most `slots`
+    /// placement group slots to one disk at a time.
     pub fn limit_moves(&self, member: &str, slots: i64) {
         self.reconfigure(member, |config| {
             section(config, "repair").insert("slots_to_disk".into(), slots.into());
@@ -568,7 +570,8 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // A violation must not leave the processes running.
+        // The observer's final checks panic if they find a violation. Catch that panic, and resume
+        // it after the devnet's processes have been stopped.
         let observed = (!std::thread::panicking()).then(|| {
             std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.finish_observing()))
         });

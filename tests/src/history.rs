@@ -83,7 +83,9 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
         let open = |i: &usize| done[i / 64] >> (i % 64) & 1 == 0;
         let unanswered = |i: &usize| all[*i].response == RegisterResponse::Unknown;
 
-        // The next operation must have begun before the earliest remaining one ended.
+        // Find the earliest end time among the answered operations that are not ordered yet. Only
+        // an operation that began by then can come next. If none is left, the history is
+        // linearizable.
         let Some(limit) = (0..all.len())
             .filter(open)
             .filter(|i| !unanswered(i))

@@ -43,7 +43,8 @@ const UNAVAILABLE_CODES: [&str; 6] = [
 enum Request {
     Node(Address),
     Transaction(Hex),
-    /// The sender is dropped once the setting applies.
+    /// Sets whether forks are tolerated. The observer drops the `Sender` once it has applied the
+    /// setting, which wakes the waiting caller.
     ForksAllowed(bool, mpsc::Sender<()>),
 }
 
@@ -111,7 +112,8 @@ impl Observer {
         self.requests.send(Request::Transaction(id)).unwrap();
     }
 
-    /// While forks are allowed, blocks are verified, but neither remembered nor compared with other blocks.
+    /// Sets whether nodes may have different blocks at the same height. While that is allowed, the
+    /// observer still verifies each block's proof, but does not record or compare its hash.
     pub fn allow_forks(&self, allowed: bool) {
         let (applied, waiting) = mpsc::channel();
         self.requests
@@ -216,7 +218,8 @@ impl Findings {
                 }
             }
 
-            // The first client would reject an earlier epoch, to which the test may just have restored the node.
+            // Use a new client. The test may just have restored this node to an earlier epoch,
+            // which the client above would reject after seeing a later one.
             if let Ok(client) = ChainClient::new(&config, CALL_LIMIT)
                 && let Err(why) = call_if_available(client.holdings(&wmall_ledger::council())).await
             {
@@ -264,7 +267,8 @@ impl Findings {
         }
     }
 
-    /// Has each node check the modules' invariants, and reads the chain with the last release.
+    /// Asks each node to check the invariants of the chain's modules. If the previous release's
+    /// binary has been built, also checks that it can still read the chain.
     async fn audit(&mut self) {
         let nodes = self.nodes().await;
         for Node { client, status, .. } in &nodes {

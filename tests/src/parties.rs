@@ -1,4 +1,6 @@
-//! On a production devnet, runs each command that signs with its signer's own least-privileged token.
+//! Chooses the client configuration for test commands on a production-style devnet. A command that
+//! signs with an account's key runs with that account's own least-privileged token instead of the
+//! operator's.
 
 use std::sync::Mutex;
 

@@ -155,8 +155,8 @@ impl Prometheus {
         names_of(alerts.as_array().into_iter().flatten())
     }
 
-    /// Waits until Alertmanager would send the alert `name` or, if `is_notified` is false, no
-    /// longer would.
+    /// Waits until Alertmanager would send the alert `name` or, if `is_told` is false, would no
+    /// longer send it.
     pub fn wait_notified(&self, name: &str, is_told: bool) {
         wait_until(&format!("{name} is told: {is_told}"), TIMEOUT, || {
             self.notified_alerts().contains(name) == is_told

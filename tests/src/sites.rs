@@ -15,7 +15,7 @@ use crate::s3::S3;
 use crate::wan::{LinkQuality, SITES, Wan, at, ip};
 use crate::{binary, http_get, wait_until};
 
-/// The site without a store.
+/// Number of the site that has only a validator, and no metadata node or data node.
 pub const OFFICE: usize = 4;
 /// Time limit for the cluster to reach a state.
 pub const LIMIT: Duration = Duration::from_secs(180);

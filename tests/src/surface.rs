@@ -21,7 +21,8 @@ fn stdout(args: &[&str]) -> Option<String> {
         .then(|| String::from_utf8(output.stdout).unwrap())
 }
 
-/// Adds a command and its subcommands. Options of the top level are listed only there.
+/// Adds the command at `path` to `lines`, with its options and all its subcommands. The top-level
+/// options in `global` are not repeated for each subcommand.
 fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
     let Some(help) = stdout(&[path, &["--help"]].concat()) else {
         return;
@@ -75,8 +76,9 @@ fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
     lines.insert(name);
 }
 
-/// Adds every field, type and enumerated value that a JSON schema allows. `within` has the references that lead here,
-/// because a schema can be recursive.
+/// Adds a line for every field, type and enumerated value that a JSON schema allows. `within` lists
+/// the `$ref` targets that are already being expanded, so that a recursive schema does not loop
+/// forever.
 fn add_schema(document: &Value, schema: &Value, path: &str, within: &[&str], lines: &mut Lines) {
     if let Some(target) = schema["$ref"]
         .as_str()

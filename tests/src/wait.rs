@@ -14,7 +14,8 @@ pub(crate) fn poll(limit: Duration, condition: &mut dyn FnMut() -> bool) -> bool
             return false;
         }
 
-        // An attempt may start processes, so a long wait or a slow attempt is repeated less often.
+        // Checking the condition may start processes, which is costly. Pause longer the longer the
+        // wait has lasted, or the longer the last check took.
         let pause = (start.elapsed() / 10).max(attempt.elapsed());
         std::thread::sleep(pause.clamp(Duration::from_millis(50), Duration::from_millis(250)));
     }

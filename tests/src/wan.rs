@@ -14,7 +14,8 @@ use crate::bridge::{run, run_or_panic};
 
 /// The numbers of the sites.
 pub const SITES: [usize; 4] = [1, 2, 3, 4];
-/// A site's link queues packets for this long, and drops the rest.
+/// Maximum time that a packet may queue for a site's link. A packet that would wait longer is
+/// dropped.
 const MAX_QUEUE_DELAY: Duration = Duration::from_millis(100);
 
 /// The quality of the network.
@@ -133,7 +134,8 @@ type Packet = (Instant, Vec<u8>);
 fn receive(from: usize, device: &Iface, links: &Mutex<Links>, routes: &[Sender<Packet>]) {
     let mut packet = [0; 2048];
     while let Ok(length) = device.recv(&mut packet) {
-        // The last byte of an IPv4 header's destination.
+        // Byte 19 of an IPv4 header is the last byte of the destination address, which equals the
+        // site's number.
         let to = usize::from(packet[19]);
         if packet[0] >> 4 == 4
             && SITES.contains(&to)
@@ -146,7 +148,8 @@ fn receive(from: usize, device: &Iface, links: &Mutex<Links>, routes: &[Sender<P
 
 fn deliver(packets: Receiver<Packet>, device: &Iface) {
     for (due, packet) in packets {
-        // One wake-up for several packets leaves more processor time to the nodes.
+        // Sleep for at least 500 µs, so that each wake-up delivers several packets. That leaves
+        // more CPU time to the nodes.
         if let Some(early) = due.checked_duration_since(Instant::now()) {
             std::thread::sleep(early.max(Duration::from_micros(500)));
         }

@@ -63,7 +63,8 @@ pub(crate) struct RecoveryVisitor<'a> {
     pub(crate) damaged: Option<&'a mut dyn FnMut(Damage<'_>)>,
 }
 
-/// Replays all records from `options.replay_from` on. Returns the tail, or `None` if the journal is empty.
+/// Replays all records from `options.replay_from` on. Returns the position at which the next record
+/// will be written, or `None` if the journal has no segments.
 pub(crate) fn recover(
     segments: &Segments,
     options: &Options,
@@ -90,8 +91,10 @@ pub(crate) fn recover(
             offset: 0,
         });
         let Some(salt) = salt else {
-            // Without the salt, the segment's records cannot be verified and none can be added. Report the
-            // loss only if the segment is to be replayed; the owner already knows the earlier ones.
+            // Both copies of the header are lost, and with them the salt of the record checksums,
+            // so records can be neither verified nor added. Report the loss only if this segment is
+            // to be replayed. The journal's owner has already processed the segments before
+            // `replay_from`.
             let size =
                 report_lost_segment(&segment, number, last || from.segment <= number, visitor)?;
             let salt = Salt::of(&[0; 16]);
@@ -172,8 +175,11 @@ fn read_header(
     ))
 }
 
-/// Handles a segment that has lost both headers. The whole segment is a gap, which is reported if
-/// `is_replayed` is set. Returns the end offset of the record area.
+/// Handles a segment that has lost both copies of its header, and returns the end offset of its
+/// record area.
+///
+/// Fails if the visitor has no callback for damage. Otherwise, if `is_replayed` is set, reports the
+/// whole segment as a `Damage::Gap`.
 fn report_lost_segment(
     segment: &Segment,
     number: u64,
@@ -285,7 +291,8 @@ fn replay_segment(
     last: bool,
     visitor: &mut RecoveryVisitor<'_>,
 ) -> Result<Option<Tail>, OpenError> {
-    // Verify payloads only in the last segment. Readers verify those in sealed segments.
+    // Verify payload checksums only in the last segment. A payload in an earlier, sealed segment is
+    // verified when it is read.
     let mut scanner = Scanner::new(opened, salt, segment, start, last)?;
     let tail = |offset, size| {
         Some(Tail {
@@ -353,8 +360,9 @@ fn replay_segment(
 enum ScanStop {
     /// The end of the acknowledged data. Leftovers from a crash extend up to the given offset.
     Torn(u64),
-    /// Corruption: the record at the given offset proves that the bad position was durable. In a sealed
-    /// segment, the offset is the bad position itself.
+    /// The invalid bytes had been synced, so they are corrupt and not merely an unfinished write.
+    /// The value is the offset of a later record that proves the sync. A sealed segment needs no
+    /// such proof, and there the value is the offset of the invalid bytes.
     Rotten(u64),
     /// The position is unreadable, and may have held an acknowledged record.
     Unreadable,
@@ -405,7 +413,8 @@ pub(crate) fn skip_damage(
 fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<ScanStop, OpenError> {
     let tail = scanner.offset;
     let end = scanner.size().min(tail + MAX_TORN_BYTES);
-    // Ask before reading, because the kernel reports the pages that it has read ahead as data.
+    // Look up the file's next unwritten range before reading any further. After a read, the kernel
+    // would report the pages that it has read ahead as written.
     let unwritten = file.next_unwritten(tail).unwrap_or_default();
 
     let mut dirty_end = tail;

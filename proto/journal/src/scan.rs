@@ -142,8 +142,9 @@ impl Scanner {
     /// Returns the record header at offset `at` if it is valid, and stores its `meta` in the scanner. Does
     /// not verify the payload.
     pub(crate) fn record_at(&mut self, at: u64) -> io::Result<Option<RecordHeader>> {
-        // Read only the magic first, so that readable non-record bytes next to a hole are not counted as
-        // unreadable.
+        // Read only the magic number first. A read of the whole header could extend into an
+        // unreadable block, and would then report this offset as unreadable even though no record
+        // starts here.
         if self
             .bytes(at, RECORD_MAGIC.len())?
             .is_none_or(|magic| magic != RECORD_MAGIC)
@@ -223,8 +224,9 @@ impl Scanner {
         Ok(Some(&self.window[start..start + n]))
     }
 
-    /// Returns the number of consecutive zero bytes at `at` within the read-ahead window: a multiple of
-    /// [`ALIGN`], and never less. The caller must already have read the first word.
+    /// Returns how many zero bytes the caller can skip at offset `at`, looking only at the
+    /// read-ahead window. The result is a multiple of [`ALIGN`], and at least `ALIGN`. The caller
+    /// must already have read the first `ALIGN` bytes and found them to be zero.
     pub(crate) fn zeros_from(&self, at: u64) -> u64 {
         // Unreadable bytes appear as zeros in the window, so do not skip ahead.
         if !self.unreadable.is_empty() {

@@ -24,14 +24,17 @@ use crate::segment::{Segment, Segments, Tail};
 
 /// Maximum number of appends in a batch.
 const BATCH_APPENDS: usize = 128;
-/// Only batches smaller than this many bytes write zeros ahead of the tail. Larger batches gain too little.
+/// Only a batch smaller than this many bytes also zero-fills the space after itself, which makes
+/// later syncs cheaper. Larger batches gain too little from that.
 const SMALL_BATCH: u64 = 256 << 10;
-/// Zeros are written ahead only while the mean batch is smaller than this many bytes. Otherwise the large
-/// batches would all be written twice.
+/// The space after the last record is zero-filled in advance only while the mean batch is smaller
+/// than this many bytes. Otherwise the space of every large batch would be written twice: first
+/// with zeros, then with data.
 const SMALL_MEAN: u64 = 128 << 10;
 /// Smoothing factor of the mean batch size: the latest batch has a weight of one in this many.
 const MEAN_SMOOTHING: u64 = 8;
-/// Minimum size in bytes of a cold record that is written with direct I/O.
+/// Minimum size in bytes at which a record with `Record::cold` set is written with direct I/O,
+/// bypassing the page cache.
 const DIRECT_IO_MIN_BYTES: u64 = 192 << 10;
 /// Bytes of zeros to write ahead of the tail.
 const ZERO_AHEAD: u64 = 2 << 20;
@@ -46,7 +49,8 @@ const QUEUE_APPENDS: usize = 8192;
 pub(crate) struct QueuedAppend {
     pub(crate) records: Vec<Record>,
     pub(crate) done: Completion,
-    /// Whether the append may use the reserve.
+    /// Whether the append may use the space that is reserved for maintenance such as compaction
+    /// (`Limits::reserve_bytes`).
     pub(crate) maintenance: bool,
 }
 
@@ -310,9 +314,9 @@ impl Writer {
             taken.push((append.done, positions));
         }
 
-        // The first write to a preallocated block makes the next sync commit the file system's own journal.
-        // To avoid that cost, small batches write zeros ahead once every few hundred batches and then
-        // overwrite them.
+        // The first write to a preallocated block makes the next sync commit the file system's own
+        // journal, which is slow. A small batch therefore also fills the next `ZERO_AHEAD` bytes
+        // with zeros. The following few hundred batches overwrite those zeros and avoid the cost.
         let mut zeros = offset..offset;
         self.mean_batch =
             (self.mean_batch * (MEAN_SMOOTHING - 1) + offset - start) / MEAN_SMOOTHING;
@@ -418,7 +422,8 @@ impl Writer {
                 .create(number, size)
                 .map_err(|error| match IoFault::of(&error) {
                     IoFault::Full => BatchError::Full,
-                    // Nothing has been written yet, so there is no need to fence.
+                    // Nothing has been written yet, so the journal is intact and can keep accepting
+                    // appends.
                     IoFault::Process => BatchError::Busy(error),
                     IoFault::Medium | IoFault::Disk => BatchError::Fence(error),
                 })?;
@@ -527,7 +532,9 @@ impl WriteRuns {
         }])
     }
 
-    /// Returns the buffer list of the run for a record that starts at `offset`.
+    /// Returns the list to which the buffers of `record` must be added. Starts a new `WriteRun` at
+    /// `offset` if the record needs a different kind of I/O (direct or buffered) than the previous
+    /// record.
     fn parts_for(&mut self, record: &Record, offset: u64) -> &mut Vec<Bytes> {
         self.run(record.cold && record.size() >= DIRECT_IO_MIN_BYTES, offset)
     }

@@ -65,8 +65,8 @@ pub fn page<K: AsRef<[u8]>, V: AsRef<[u8]>, E>(
     Ok(out)
 }
 
-/// Minimum size of a batch, counting keys and values, that an engine may write directly as a sorted
-/// table.
+/// Size in bytes of keys and values from which a batch of changes counts as a bulk write. A
+/// database engine may write such a batch directly to disk as a sorted table file.
 pub const BULK_BYTES: usize = 8 << 20;
 
 /// Iterator over the pairs of a store, in key order.
@@ -127,7 +127,7 @@ pub trait Store: Send + Sync + 'static {
     /// Replaces the whole contents with the staging store from [`Self::beside`], in one short step. The
     /// caller must exclude readers and writers meanwhile.
     fn swap_in(&self) -> Result<(), StoreError>;
-    /// Deletes the old data that a swap left behind. This may be slow.
+    /// Deletes the previous contents that `swap_in` replaced. This may be slow.
     fn tidy(&self) {}
     /// Writes buffered changes to disk, so that the next start has less to replay. Durability does not depend
     /// on this.

@@ -12,13 +12,15 @@ pub struct MemoryStore {
     current: Arc<RwLock<Map>>,
     /// Contents as of the last flush.
     flushed: RwLock<Map>,
-    /// Staging contents for the next swap.
+    /// Contents of the staging store that `beside` returns. `swap_in` makes them the current
+    /// contents.
     staging: Arc<RwLock<Map>>,
 }
 
 #[allow(clippy::unwrap_used)] // A poisoned lock means that the test has already failed.
 impl MemoryStore {
-    /// Returns a copy of the store as of its last flush: the least that survives when a process is killed.
+    /// Returns a copy of the store as of its last flush. This simulates a killed process that lost
+    /// every change that it had not flushed.
     pub fn as_flushed(&self) -> Self {
         let flushed = self.flushed.read().unwrap().clone();
         Self {

@@ -21,7 +21,8 @@ const KIND_PART: u8 = 1;
 const KIND_ROOT: u8 = 2;
 /// Length in bytes of the fields after a root block's header: size, chunk size and number of parts.
 const ROOT_FIELDS_BYTES: usize = 16;
-/// Maximum number of parts in a root block. Equals the limit for an upload.
+/// Maximum number of part blocks that a root block may list. An upload has the same limit on its
+/// parts.
 const MAX_PARTS: usize = 1024;
 
 /// A decoded manifest block.
@@ -157,7 +158,9 @@ impl Manifest {
         }
 
         let chunks = self.chunks();
-        // The last chunk always goes into the root, just as it goes into the last commit of an upload.
+        // Only complete groups of `MAX_CHUNKS_PER_COMMIT` ids become part blocks. The group with
+        // the file's last chunk stays in the root block even if it is complete, because an upload
+        // sends that chunk in its final commit.
         let full = chunks.len().saturating_sub(1) / MAX_CHUNKS_PER_COMMIT * MAX_CHUNKS_PER_COMMIT;
         let parts = chunks[..full]
             .chunks(MAX_CHUNKS_PER_COMMIT)

@@ -1,5 +1,5 @@
-//! Buffer pool for parity shards. Having the kernel allocate and zero new buffers each time would cost a
-//! fifth as much as the encoding itself.
+//! Buffer pool for parity shards. Without it, the kernel would allocate and zero new buffers for
+//! every chunk, which adds about 20% to the cost of Reed-Solomon encoding.
 //!
 //! The pool holds at most [`MAX_IDLE_BYTES`] per process. A reused buffer still contains its old data, so the
 //! caller must overwrite all of it.

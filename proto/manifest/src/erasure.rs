@@ -51,8 +51,8 @@ where
     ))
 }
 
-/// Returns true if the crate's C routines can run here. On x86-64 they are compiled for Haswell and crash
-/// without AVX2.
+/// Returns true if this processor can run the SIMD routines of `reed-solomon-erasure`, which are
+/// written in C. On x86-64 they are compiled for Haswell and crash without AVX2.
 fn has_simd() -> bool {
     #[cfg(target_arch = "x86_64")]
     return std::arch::is_x86_feature_detected!("avx2");
@@ -60,7 +60,8 @@ fn has_simd() -> bool {
     true
 }
 
-/// GF(2^8) without the crate's C routines. [`Field`] then multiplies slices by table lookups.
+/// GF(2^8) arithmetic for processors that cannot run the SIMD routines of `reed-solomon-erasure`.
+/// The default methods of [`Field`] multiply slices by table lookups instead.
 #[derive(Debug, Default, PartialEq)]
 struct PortableField;
 

@@ -12,7 +12,8 @@ use crate::error::ManifestError;
 use crate::file_id::{check_chunk_size, chunk_length, file_id};
 use crate::merkle::{NodeHasher, empty_root, merkle_root};
 
-/// Summary of one full part of a file.
+/// Summary of one full part of a file, which is a run of `MAX_CHUNKS_PER_COMMIT` consecutive
+/// chunks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartSum {
     /// Merkle root over the part's chunk ids.
@@ -31,7 +32,8 @@ pub struct Outline {
     root: [u8; 32],
 }
 
-/// Returns the number of full parts in a file of `chunks` chunks. The last chunk is never in a full part.
+/// Returns the number of full parts (runs of `MAX_CHUNKS_PER_COMMIT` chunks) in a file of `chunks`
+/// chunks. The run that contains the file's last chunk is never counted, even if it is complete.
 pub fn full_parts(chunks: u64) -> u64 {
     chunks.saturating_sub(1) / MAX_CHUNKS_PER_COMMIT as u64
 }
@@ -90,8 +92,8 @@ impl Outline {
         &self.root
     }
 
-    /// Returns the length in bytes of chunk `index`, counted from the end of the full parts, or 0 past the
-    /// end of the file.
+    /// Returns the length in bytes of one of the chunks that follow the file's full parts. `index`
+    /// 0 is the first of these chunks. Returns 0 past the end of the file.
     pub fn rest_length(&self, index: usize) -> u32 {
         let first = self.parts.len() * MAX_CHUNKS_PER_COMMIT;
         chunk_length(self.size, self.chunk_size, (first + index) as u64)

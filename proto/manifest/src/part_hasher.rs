@@ -1,7 +1,8 @@
 //! Computes BLAKE3 efficiently over data that arrives in parts of any length, such as datagrams.
 //!
-//! BLAKE3 hashes up to 16 of its 1 KiB chunks in parallel if they are aligned to their combined length.
-//! Unaligned ends are hashed one by one at a fifth of the speed, so buffering them is cheaper.
+//! BLAKE3 splits its input into 1 KiB chunks, and hashes 16 of them in parallel if they start at a
+//! multiple of 16 KiB. It hashes unaligned chunks one by one, which is five times slower. Buffering
+//! the input up to the next 16 KiB boundary is therefore cheaper.
 
 /// Number of bytes that BLAKE3 hashes in parallel.
 const STRIDE: usize = 16 << 10;
@@ -10,7 +11,7 @@ const STRIDE: usize = 16 << 10;
 #[derive(Default)]
 pub struct PartHasher {
     hasher: blake3::Hasher,
-    /// Buffered bytes after the last full stride.
+    /// Input that has not been hashed yet, because it is shorter than `STRIDE`.
     buffered: Vec<u8>,
 }
 

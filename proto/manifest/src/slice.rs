@@ -56,7 +56,8 @@ pub fn verify_slice(digest: &[u8; 32], length: u32, leaf: u32, proof: &SliceProo
         return false;
     }
 
-    // The direction at each node follows from the length alone.
+    // Walk from the root of the BLAKE3 tree down to the leaf, and record each left or right turn.
+    // The shape of the tree depends only on the length of the data.
     let mut turns = Vec::new();
     while length > LEAF {
         let left = left_subtree_len(length as u64) as usize;

@@ -78,7 +78,8 @@ impl Stripe {
     /// Checks a whole stripe for accidental errors, at a fraction of the cost of encoding it. Internal and unstable.
     #[doc(hidden)]
     pub fn parity_matches(&self, shards: &[Bytes]) -> bool {
-        // The code is linear, so the folded shards form a stripe too.
+        // Shrink each shard by XORing its blocks together. Reed-Solomon coding is linear, so if the
+        // stripe is correct, encoding the shrunken data shards yields the shrunken parity shards.
         let folded = Vec::from_iter(shards.iter().map(|shard| fold(shard)));
         folded
             .get(..self.data)
@@ -205,9 +206,11 @@ fn padded_range(parts: &[Bytes], start: usize, length: usize) -> Bytes {
     copied.into()
 }
 
-/// Returns the XOR of a shard's blocks.
+/// Shrinks a shard by XORing together its blocks of 63 16-byte words. Trailing bytes that do not
+/// fill a word are appended unchanged.
 fn fold(shard: &[u8]) -> Bytes {
-    // An odd number of words, so that the same error in two pages of memory rarely cancels.
+    // A block has an odd number of words, so equal offsets in two memory pages rarely fall on the
+    // same word of the sum. The same error in both pages is then unlikely to cancel out in the XOR.
     let mut sum = [0u128; 63];
     let (words, rest) = shard.as_chunks();
     for block in words.chunks(sum.len()) {

@@ -27,8 +27,9 @@ pub fn held_in(folder: &Path) -> u64 {
     fs::metadata(folder.join(FILE)).map_or(0, |meta| reserved_bytes(&meta))
 }
 
-/// Returns a file's length if the file system has set blocks aside for it, and 0 if the file is sparse. ZFS
-/// reports somewhat fewer blocks than a file has.
+/// Returns a file's length if the file system has allocated blocks for it, and 0 if the file is
+/// sparse. Blocks for half of the length are enough to count as allocated, because ZFS reports
+/// somewhat fewer blocks than a file has.
 fn reserved_bytes(meta: &fs::Metadata) -> u64 {
     if meta.blocks() * 512 >= meta.len() / 2 {
         meta.len()
@@ -80,8 +81,9 @@ impl Ballast {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Recreates the file if it is missing and the free space is at least twice its size plus four times
-    /// `low`.
+    /// Recreates the ballast file if it is missing and there is ample free space: at least twice
+    /// the size of the ballast, plus four times the threshold `low` at which the ballast is
+    /// released.
     pub fn restore(&self) {
         let mut is_allocated = self.lock_allocated();
         if *is_allocated || self.bytes == 0 {

@@ -40,8 +40,9 @@ pub struct TooFewFiles {
     pub limit: u64,
 }
 
-/// Rejects an open-file limit that normal operation would reach, given that the disks need `of_disks`
-/// descriptors. An index that fails to open a file is unusable until the next start.
+/// Checks that the open-file `limit` allows for the `of_disks` descriptors that the disks need,
+/// plus `RESERVED_FDS`. Reaching the limit later would be serious: a disk's index that fails to
+/// open a file is unusable until the next start.
 pub fn check_limit(limit: u64, of_disks: u64) -> Result<(), TooFewFiles> {
     let needed = of_disks.saturating_add(RESERVED_FDS);
     if limit < needed {

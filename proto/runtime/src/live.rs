@@ -36,7 +36,7 @@ struct LiveSection {
 }
 
 impl LiveSection {
-    /// Returns the live keys in the form `section.key`.
+    /// Returns the keys that can change without a restart, in the form `section.key`.
     fn full_keys(&self) -> impl Iterator<Item = String> {
         self.keys.iter().map(|key| format!("{}.{key}", self.name))
     }

@@ -165,8 +165,9 @@ impl Metrics {
         Ok(times)
     }
 
-    /// Registers integer gauges whose labels name parts of the cluster. Those parts come and go, so reset the
-    /// gauges before setting them.
+    /// Registers integer gauges whose label values are not known in advance, because they name
+    /// parts of the cluster. Reset the gauges before each update, so that a part that was removed
+    /// is no longer exported.
     pub fn named(
         &self,
         name: &str,

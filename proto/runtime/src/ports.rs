@@ -67,7 +67,9 @@ impl PortBlock {
         }
 
         if let Some(file) = &lock {
-            // This fails on another user's file, which then keeps the time of that user's reservation.
+            // Record the time of this reservation, which starts the block's cooldown. If another
+            // user owns the lock file, this fails, and the file keeps the time of that user's
+            // reservation.
             let _ = file.set_modified(SystemTime::now());
         }
         Some(Self {
@@ -80,7 +82,9 @@ impl PortBlock {
 
     /// Reserves a block that this process does not hold yet.
     fn find(reserved: &[Self]) -> io::Result<Self> {
-        // Use a large stride, to make an early collision with nodes left by an exited program unlikely.
+        // Try the port blocks in steps of 101, starting from one that the process id selects. The
+        // large step makes it unlikely that the first tries hit the ports of nodes that an earlier
+        // program left running.
         let first = (std::process::id() % u32::from(PORT_BLOCKS)) as u16;
         let all = (0..PORT_BLOCKS).map(|n| (first + n * 101) % PORT_BLOCKS);
         let all = all.filter(|number| reserved.iter().all(|block| block.number != *number));

@@ -36,7 +36,9 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
             live::apply_reloaded_file(&new);
             let new = flat(&new);
 
-            // A live setting keeps its value if its section is deleted.
+            // A change has taken effect only if the setting can change at runtime and is still in
+            // the file. If its section was deleted, the setting keeps its old value until a
+            // restart.
             let is_applied =
                 |key: &String| live::is_live(key) && new.iter().any(|(known, _)| known == key);
             for key in changes(&previous, &new)

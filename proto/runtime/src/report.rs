@@ -46,7 +46,8 @@ fn log() -> String {
 pub fn report(telemetry: &Telemetry) -> ProcessReport {
     ProcessReport {
         settings: SETTINGS.get().cloned().unwrap_or_default() + &live::changed_setting_lines(),
-        // A bundle without metrics is better than no bundle.
+        // If the metrics cannot be encoded, include the error instead, so that the rest of the
+        // report is still delivered.
         metrics: telemetry
             .metrics_text()
             .unwrap_or_else(|error| format!("# {error}\n")),

@@ -11,7 +11,8 @@ pub const UNREACHABLE_CALLS: u64 = 3;
 pub const SLOW_DISK_MS: u64 = 2_000;
 /// A disk also counts as slow if its latency exceeds the median of all disks by this factor.
 pub const SLOW_DISK_TIMES: u64 = 5;
-/// Latency in milliseconds up to which [`SLOW_DISK_TIMES`] is ignored, since disk types differ by that much.
+/// A disk whose latency is at most this many milliseconds never counts as slow, even at
+/// [`SLOW_DISK_TIMES`] the median. Different types of disk normally differ by that much.
 pub const SLOW_DISK_FLOOR_MS: u64 = 100;
 /// How long commits may be delayed after a restore before health reports it, in milliseconds.
 pub const WRITES_WAIT_MS: u64 = 10_000;

@@ -7,7 +7,8 @@ pub(super) fn is_responding(node: &NodeStatus) -> bool {
     node.state == NodeState::Up && node.silent_ms.is_some()
 }
 
-/// Returns `what` followed by the disks for which `detail` returns a detail, or `None` if there are none.
+/// Builds the message `what: NODE/DISK, ...`. A disk is listed if `detail` returns `Some` for it,
+/// and that text follows its name. Returns `None` if no disk is listed.
 pub(super) fn describe_disks(
     status: &ClusterStatus,
     what: &str,

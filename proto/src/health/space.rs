@@ -5,8 +5,8 @@ use crate::capacity::{CapacityLevel, CapacityReport, Loss};
 use crate::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 use crate::volume::{VolumeUse, mebibytes};
 
-/// The check that every pool has enough nodes. It is kept out of `TABLE`, because the table's
-/// length is part of the type of [`super::CODES`]. Internal and unstable.
+/// The health check that every pool has enough nodes. Adding it to `TABLE` would change the length,
+/// and therefore the type, of the public array [`super::CODES`]. Internal and unstable.
 pub const TOO_FEW_NODES: Promise = Promise {
     code: "TOO_FEW_NODES",
     severity: Severity::Error,
@@ -44,8 +44,9 @@ fn too_few_nodes(status: &ClusterStatus) -> Option<String> {
     })
 }
 
-/// Reports if losing the largest node would stop writes. Having too few nodes left for a scheme is not a
-/// capacity problem and is ignored.
+/// Returns a warning if the cluster accepts writes now, but would be too full to accept them after
+/// losing its largest node. If the loss would leave too few nodes for a pool's redundancy scheme,
+/// that is not a lack of space, and nothing is reported.
 pub(super) fn capacity_after_loss(status: &ClusterStatus) -> Option<String> {
     const FULL: std::ops::Range<u64> = CapacityLevel::WRITES_STOP_PPM..CapacityReport::NO_ROOM_PPM;
     let loss = status

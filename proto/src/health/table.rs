@@ -478,8 +478,8 @@ fn node_names<'a>(nodes: impl Iterator<Item = &'a NodeStatus>) -> String {
         .join(", ")
 }
 
-/// Returns `what` followed by the metadata nodes for which `detail` returns a detail, or `None` if there are
-/// none.
+/// Builds the message `what: NODE; ...`. A metadata node is listed if `detail` returns `Some` for
+/// it, and that text follows its name. Returns `None` if no node is listed.
 fn describe_members(
     status: &ClusterStatus,
     what: &str,
@@ -584,7 +584,9 @@ fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
 /// Describes the cluster's fullness if `applies_to` accepts its capacity level.
 fn fullness(status: &ClusterStatus, applies_to: impl Fn(CapacityLevel) -> bool) -> Option<String> {
     let capacity = &status.capacity;
-    // A leader of an earlier release reports too few nodes as the level `Danger`.
+    // If a pool has too few nodes, measure fullness by the bytes that the disks report as used. A
+    // leader of an earlier release reports `Danger` in that case however full the cluster is, so
+    // recompute that level.
     let (level, ratio_ppm) = match (capacity.level, capacity.lacks_nodes()) {
         (CapacityLevel::Danger, true) => (
             CapacityLevel::of(capacity.held_ppm).min(CapacityLevel::Danger),

@@ -9,7 +9,8 @@ use crate::lifecycle::MoveJob;
 /// The codes of [`Upkeep::findings`].
 pub const UPKEEP_CODES: [&str; 2] = ["MOVE_STALLED", "MIRROR_BEHIND"];
 
-/// What a mirror reports before and after each pass.
+/// What a mirror reports to the cluster before and after each pass (one round of copying the
+/// bucket).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MirrorReport {
     /// The lag beyond which the mirror is behind, in milliseconds.
@@ -39,7 +40,7 @@ pub struct Upkeep {
     pub now_ms: u64,
     /// The jobs that move objects, oldest first.
     pub moves: Vec<MoveJob>,
-    /// The buckets whose job or rules cannot finish, each with the reason.
+    /// The buckets whose move job or lifecycle rules cannot finish, each with the reason.
     pub stalled: Vec<(BucketName, String)>,
     /// The mirrors.
     pub mirrors: Vec<MirrorStatus>,

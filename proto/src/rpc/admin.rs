@@ -146,7 +146,8 @@ pub enum UserCommand {
 /// A command about the background work on buckets. Requires feature level 7.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum UpkeepCommand {
-    /// Starts a job, whose progress is measured against the plan. The response is the job's number.
+    /// Starts a job that moves objects to another pool. The `MovePlan` gives the totals against
+    /// which the job's progress is measured. The response is the job's number.
     StartMove(MoveRequest, MovePlan),
     /// Adds a lifecycle rule, or replaces the one with the same id.
     SetRule(BucketName, LifecycleRule),
@@ -275,7 +276,8 @@ pub enum Reference {
         /// When its undelete period expires.
         due_ms: u64,
     },
-    /// A pin. It never shortens a pin that the file has already.
+    /// A pin, which keeps a file that has no name. If the file already has a pin that lasts longer,
+    /// that pin stays.
     Pin(Pin),
 }
 

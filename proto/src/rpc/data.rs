@@ -156,9 +156,11 @@ pub struct HeldPiece {
     pub slot: u8,
     /// Digest and chunk length stored with the piece, if it is a shard.
     pub shard: Option<Shard>,
-    /// Whether the disk knows that the chunk is committed. A disk whose index was rebuilt does not.
+    /// Whether the disk knows that the chunk is committed. A rebuild of the disk's index loses this
+    /// knowledge, so `false` does not prove that the chunk is uncommitted.
     pub committed: bool,
-    /// Whether the piece starts like a manifest block. Of a chunk's shards, only the first can.
+    /// Whether the piece starts with the header of a manifest block. In an erasure-coded chunk,
+    /// only the first shard contains that header.
     pub block: bool,
 }
 

@@ -86,8 +86,9 @@ pub enum Response {
         next: Option<IdPage>,
         /// Placement groups that the whole listing covers. Empty if the disk lacks nothing.
         groups: Vec<(crate::PoolId, crate::PgId)>,
-        /// The dirty groups among `groups`. All their chunks are listed, and only they may be reported clean
-        /// afterwards.
+        /// The groups among `groups` in which the disk may have lost any piece (dirty groups). All
+        /// their chunks are listed. After fetching them, the disk may report only these groups as
+        /// clean.
         dirty: Vec<(crate::PoolId, crate::PgId)>,
         /// Incarnation of the metadata in which the Raft indices are valid.
         epoch: u64,
@@ -148,9 +149,11 @@ pub enum Response {
     Network(crate::network::NetworkStatus),
     /// Response to [`MetadataRequest::Probe`]: the path to each node that responded, in request order.
     Probed(Vec<Option<crate::network::Path>>),
-    /// Like [`Self::Key`], for an imported key. The secret of the grant is not used.
+    /// Like [`Self::Key`], for a key imported from another S3 service. The secret in `ImportedKey`
+    /// applies, and the one in `KeyGrant` is unused.
     ImportedKey(KeyGrant, ImportedKey),
-    /// Response to [`NameCommand::Version`] and, with the commit, to [`MetadataRequest::StoreVersion`].
+    /// Response to [`NameCommand::Version`] and to [`MetadataRequest::StoreVersion`]. The
+    /// `CommitOutcome` is set only for `StoreVersion`.
     Version(Option<CommitOutcome>, crate::versions::VersionOutcome),
     /// A data node's activity counters. Internal and unstable.
     #[doc(hidden)]

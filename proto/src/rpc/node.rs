@@ -53,7 +53,8 @@ pub struct DiskRegistration {
 pub struct RegisteredDisk {
     /// Id assigned to the disk.
     pub id: DiskId,
-    /// Minimum start count that the disk must continue from. It is above the count of any copy of the disk.
+    /// Minimum value from which the disk must continue counting how often it has been opened. The
+    /// value exceeds the count of any copy of the disk, so that outdated copies can be detected.
     pub starts: u64,
 }
 

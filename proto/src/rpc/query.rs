@@ -141,7 +141,8 @@ pub enum Query {
     },
     /// Like [`Query::Object`], but also returns the object's attributes.
     Described(BucketName, ObjectName),
-    /// Like [`Query::Delimited`], but also returns the ETags. An empty delimiter groups nothing.
+    /// Like [`Query::Delimited`], but also returns the ETags. With an empty delimiter, every object
+    /// is listed individually.
     Tagged {
         /// Bucket to list.
         bucket: BucketName,
@@ -198,7 +199,8 @@ pub enum Query {
     },
     /// Returns whether read grants are enforced.
     Enforcement,
-    /// Like [`Query::Bucket`], and also works for a sealed bucket.
+    /// Like [`Query::Bucket`], but also works for a sealed (encrypted) bucket, and returns its
+    /// keyring.
     Keyring(BucketName),
     /// Returns whether access keys and public buckets are suspended after a metadata restore.
     AccessHeld,
@@ -245,8 +247,8 @@ pub enum Query {
     /// Internal and unstable.
     #[doc(hidden)]
     VersionRecords(VersionListing),
-    /// The passes of a bucket's mirrors.
-    /// Internal and unstable.
+    /// Returns how far each mirror of a bucket has got, and since when the bucket's history is
+    /// complete. Internal and unstable.
     #[doc(hidden)]
     MirrorCoverage(BucketName),
     /// Lists one page of the unnamed files that are in their undelete period. Internal and
@@ -398,8 +400,8 @@ pub enum QueryReply {
     /// Response to `Query::MirrorCoverage`. Internal and unstable.
     #[doc(hidden)]
     MirrorCoverage(crate::copies::MirrorCoverage),
-    /// Each file with the time at which it expires.
-    /// Internal and unstable.
+    /// Response to `Query::RemovedFiles`: each file with the end of its undelete period, and the
+    /// cursor for the next page. Internal and unstable.
     #[doc(hidden)]
     RemovedFiles(Vec<(FileId, u64)>, Option<Cursor>),
     /// The report as JSON, so that a later release can add fields.

@@ -48,7 +48,8 @@ pub enum Request {
     /// A file lookup whose response should include read grants. Needs feature level 6, as do
     /// `Granted` and `Proven`.
     Granting(MetadataRequest),
-    /// A request to a data node, with one pass for each chunk that it names.
+    /// A request to a data node, with a `Pass` for each chunk in the request. A pass is the part of
+    /// a read grant that permits reading one chunk.
     Granted(Vec<Pass>, DataRequest),
     /// A [`DataRequest::ClaimPiece`] with a proof of [possession](crate::grant::possession).
     Proven([u8; 32], PutRequest),
@@ -127,10 +128,12 @@ pub enum MetadataRequest {
         /// Placement groups whose dirty mark can be cleared, because the node has fetched everything that
         /// `ListMissing` returned for them.
         clean: Vec<(crate::PoolId, crate::PgId)>,
-        /// `as_of` of the listing's page, or of its first page when clearing groups. Pieces that went missing
-        /// later stay recorded as missing.
+        /// The Raft index `as_of` from the `ListMissing` page that listed the pieces. When `clean`
+        /// is not empty, use the index from the first page. Pieces that went missing after this
+        /// index stay recorded as missing.
         as_of: u64,
-        /// `epoch` of the listing. A listing from another incarnation of the metadata is invalid.
+        /// The `epoch` from the `ListMissing` response, which identifies the incarnation of the
+        /// metadata. A listing from another incarnation is invalid.
         epoch: u64,
     },
     /// Lists the pieces that a disk has to fetch, a few placement groups at a time: chunks with repair
@@ -201,7 +204,8 @@ pub enum MetadataRequest {
         request: RequestId,
         /// A [`CommitRequest::File`] that names an object.
         commit: CommitRequest,
-        /// What the file becomes, and its attributes.
+        /// How the committed file is used, for example as an object or as a part of a multipart
+        /// upload, and the attributes to store with it.
         annotation: (Purpose, Attributes),
     },
     /// Tells the leader that a gateway is running or, with `None`, that it has shut down.
@@ -223,7 +227,8 @@ pub enum MetadataRequest {
         request: RequestId,
         /// A [`CommitRequest::File`] that names an object.
         commit: CommitRequest,
-        /// What the file becomes, and its attributes.
+        /// How the committed file is used, for example as an object or as a part of a multipart
+        /// upload, and the attributes to store with it.
         annotation: (Purpose, Attributes),
         /// The object's tags, lock and parts.
         properties: Box<Properties>,
@@ -452,7 +457,8 @@ impl Encode for Request {
 
 impl<C> Decode<C> for Request {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        // Only peek at the tag, because the chosen enum decodes it again. Both reject a truncated tag.
+        // Peek at the tag without consuming it, because the chosen decoder reads it again. That
+        // decoder also rejects a truncated tag.
         let tag = decoder
             .reader()
             .peek_read(4)

@@ -33,8 +33,8 @@ const SERVICE_NAME_VAR: &str = "OTEL_SERVICE_NAME";
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
-/// The collector in the settings at start-up. The environment overrides this value, but not one that is set
-/// later.
+/// The collector address that was configured at start-up. A collector from the environment
+/// overrides this address, but not a different address that is configured later.
 static STARTUP_COLLECTOR: OnceLock<String> = OnceLock::new();
 
 fn env_var_equals(name: &str, expected: &str) -> bool {

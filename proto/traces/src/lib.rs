@@ -41,7 +41,8 @@ const TARGET: &str = "wmall::traces";
 /// The `tracing` target of the spans that are not exported and only attach a request id to log lines.
 const REQUESTS_TARGET: &str = "wmall::requests";
 
-/// Starts the single request of a CLI process, and its trace if it is sampled.
+/// Gives a CLI process its request id, which covers the whole command, and returns the command's
+/// span. Also starts a trace if the request is sampled.
 pub fn begin(name: &str) -> Span {
     let request = tracing::error_span!(target: REQUESTS_TARGET, "command", name);
     let traced =

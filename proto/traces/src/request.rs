@@ -45,13 +45,15 @@ impl RequestTag {
         PROCESS_REQUEST_ID.get().copied()
     }
 
-    /// Returns [`Self::own`] once it has been sent to a node. Until then no log can mention it.
+    /// Returns this process's request id ([`Self::own`]) if it has been sent to a node. Before that
+    /// it returns `None`, because the id cannot appear in any node's log.
     pub fn sent() -> Option<Self> {
         Self::own().filter(|_| IS_SENT.load(Ordering::Relaxed))
     }
 
     pub(crate) fn mark_sent() {
-        // Checking first keeps the cache line shared between threads.
+        // Store only if the flag is not set yet. A store on every call would make the threads
+        // contend for the cache line.
         if !IS_SENT.load(Ordering::Relaxed) {
             IS_SENT.store(true, Ordering::Relaxed);
         }

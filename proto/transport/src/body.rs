@@ -46,7 +46,8 @@ impl Drop for Body {
     /// sends `STOP_SENDING`, which would cost every call one extra datagram and its acknowledgement.
     fn drop(&mut self) {
         let end = pin!(self.stream.read(1));
-        // Any remaining bytes are unwanted, and quinn then tells the peer to stop.
+        // Ignore the result. If the stream still has bytes, nobody wants them, and it is right for
+        // quinn to tell the peer to stop sending.
         let _ = end.poll(&mut Context::from_waker(Waker::noop()));
     }
 }

@@ -14,23 +14,28 @@ use quinn::congestion::{Controller, ControllerFactory, Cubic, CubicConfig};
 use quinn_proto::RttEstimator;
 
 const INITIAL_WINDOW: u64 = 128 << 10;
-/// Added to the floor, so that small windows grow faster and connections converge on equal shares.
+/// Bytes added to the bounds of the congestion window, so that small windows grow faster and
+/// competing connections converge on equal shares of the link.
 const HEADROOM: u64 = 16 << 10;
 /// The estimated delivery rate is the maximum over this many recent round trips.
 const RATE_WINDOW_ROUNDS: usize = 8;
-/// The floor as a multiple of the bandwidth-delay product during startup, while the rate grows
-/// quickly.
+/// The minimum congestion window during a connection's startup phase, as a multiple of the
+/// bandwidth-delay product. Startup lasts while the delivery rate grows quickly.
 const STARTUP_GAIN: f64 = 2.5;
-/// The floor as a multiple of the bandwidth-delay product after startup.
+/// The minimum congestion window after the startup phase, as a multiple of the bandwidth-delay
+/// product.
 const GAIN: f64 = 1.3;
-/// Startup ends after this many round trips in which the rate has not grown by `GAIN`.
+/// A connection's startup phase ends after this many round trips in which the delivery rate has not
+/// grown by a factor of `GAIN`.
 const FLAT_ROUNDS: u32 = 3;
 /// A round trip that loses more than this share of its bytes counts as congested.
 const HEAVY_LOSS: f64 = 0.1;
-/// The ceiling allows a queueing delay of one round trip plus this time.
+/// The congestion window is capped so that packets wait in router queues for at most one round trip
+/// plus this time.
 const EXTRA_QUEUE_DELAY: Duration = Duration::from_millis(50);
-/// If the delay exceeds the allowed queueing delay for this long although the window is small, the
-/// route is assumed to have changed.
+/// How long round trips must stay unexpectedly slow, while the congestion window is small, before
+/// the network route is assumed to have changed. The longer round trip then becomes the new
+/// baseline.
 const REROUTED_AFTER: Duration = Duration::from_secs(5);
 
 /// Estimates the path's rate from the bytes that each round trip delivers.
@@ -42,11 +47,13 @@ struct PathEstimate {
     round_trip: Duration,
     /// The rate when it last grew by a factor of `GAIN` during startup.
     last_growth_rate: f64,
-    /// Number of round trips since that growth. Startup has ended once this reaches `FLAT_ROUNDS`.
+    /// Number of round trips since the delivery rate last grew by a factor of `GAIN`. The startup
+    /// phase has ended once this reaches `FLAT_ROUNDS`.
     flat_rounds: u32,
     is_congested: bool,
-    /// Start of the current period in which every round trip has been longer than the ceiling
-    /// allows.
+    /// Since when every round trip has taken longer than twice `round_trip` plus
+    /// `EXTRA_QUEUE_DELAY`, although the congestion window was small. `None` if that does not hold
+    /// for the latest round trip.
     delayed_since: Option<Instant>,
 }
 
@@ -118,7 +125,8 @@ impl PathEstimate {
     }
 }
 
-/// Sent and lost bytes, whose weight halves every minute.
+/// Running totals of sent and lost bytes. Both totals decay by half every minute, so their ratio
+/// reflects recent loss.
 #[derive(Clone, Default)]
 struct RecentLoss {
     sent: f64,

@@ -270,8 +270,9 @@ pub(crate) async fn dial<T>(
             Ok(Some(Err(_))) => {}
             Ok(None) if untried.len() == 0 => return Err(failed.unwrap_or(DialError::Late)),
             Ok(None) => {}
-            // Report the timeout instead of a wrong peer at a stale address, which says nothing about the
-            // address that has not responded.
+            // If one address led to the wrong peer and another has not responded, report the
+            // timeout. The first address is probably outdated, and its error says nothing about the
+            // intended peer.
             Err(_) if Instant::now() >= deadline => {
                 return Err(failed
                     .filter(|error| !error.is_wrong_peer())

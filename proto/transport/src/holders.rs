@@ -197,9 +197,11 @@ impl PrincipalBudget {
         reservation.map_err(|refusal| self.busy_error(refusal, "calls in flight", CALLS))
     }
 
-    /// Charges the rate limit for a call with `items` items, beyond the one token that the call has paid.
+    /// Charges a batch of `items` items to the rate limit, at one token per `ITEMS_PER_CALL` items.
+    /// `reserve_call` has already charged the first token.
     pub(crate) fn charge_items(&self, items: usize) -> Result<(), RpcError> {
-        // A batch with too many items is rejected before any of them runs.
+        // Charge for at most `MAX_METADATA_ITEMS` items, because a larger batch is rejected before
+        // any item runs.
         match items.min(MAX_METADATA_ITEMS).div_ceil(ITEMS_PER_CALL) {
             0 | 1 => Ok(()),
             calls => self.charge(calls - 1),

@@ -111,8 +111,8 @@ impl Peer {
             return Duration::ZERO;
         }
 
-        // If the time of issue is much later than `notBefore`, the two came from different clocks. Use the
-        // earlier one.
+        // The time of issue is normally `notBefore` plus the tolerated clock skew. If the serial
+        // number gives a later time, the two came from different clocks. Use the earlier time.
         let issued = self
             .issued_ms
             .min(self.begins_ms.saturating_add(CLOCK_SKEW.as_millis() as u64));

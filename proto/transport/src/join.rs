@@ -297,7 +297,8 @@ async fn request_certificate(
                     return Ok(issued);
                 }
                 Err(error) => {
-                    // Only the leader validates tokens and names, whichever member responds.
+                    // Only the leader validates tokens and names. Treat these errors as the
+                    // leader's decision, even if a follower relayed them.
                     if matches!(error.code, ErrorCode::BadToken | ErrorCode::AlreadyExists) {
                         round_errors.set_forwarder(&member.name);
                     }

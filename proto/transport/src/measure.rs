@@ -22,7 +22,8 @@ pub(crate) fn min_round_trip(connection: &Connection) -> Duration {
     }
 }
 
-/// Returns the time that a message and its response need if they are lost a few times. It is zero within a site.
+/// Returns the extra time that a timeout should allow for retransmitting lost packets on this
+/// connection: five round trips. Returns zero for a peer in the same site.
 pub(crate) fn retransmission_allowance(connection: &Connection) -> Duration {
     if min_round_trip(connection) < ROUND_TRIP_NOISE {
         Duration::ZERO

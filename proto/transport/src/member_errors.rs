@@ -26,7 +26,8 @@ enum ErrorPriority {
     Passing,
     /// The member would serve the call but is busy.
     Full,
-    /// A rejection by the member that another member names as the leader.
+    /// A rejection by the leader: a metadata node that another node named as the leader, or that
+    /// forwarded the request to the leader.
     Leaders,
 }
 
@@ -42,8 +43,9 @@ pub(crate) struct MemberErrors {
 }
 
 impl MemberErrors {
-    /// Records a member's error. `Timeout` and `Unreachable` do not replace an error that the member actually
-    /// returned.
+    /// Records the latest error for the metadata node `node`. `Timeout` and `Unreachable` mean that
+    /// the node did not respond, so they do not replace an error that the node itself returned
+    /// earlier.
     pub(crate) fn record(&mut self, node: &NodeName, error: RpcError) {
         self.uncertain |= !guarantees_no_effect(error.code);
         let Some(recorded) = self.errors.iter_mut().find(|w| w.node == *node) else {
@@ -58,7 +60,7 @@ impl MemberErrors {
         }
     }
 
-    /// Merges in the errors of a later round.
+    /// Adds the errors from a later round of attempts at the metadata nodes.
     pub(crate) fn merge(&mut self, later: Self) {
         self.uncertain |= later.uncertain;
         self.forwarder = later.forwarder.or(self.forwarder.take());
@@ -101,7 +103,8 @@ impl MemberErrors {
             })
     }
 
-    /// Returns whether all `members` have returned a non-transient error.
+    /// Returns whether retrying is pointless, because every metadata node has returned a
+    /// non-transient error. `members` is the number of metadata nodes.
     pub(crate) fn is_final(&self, members: usize) -> bool {
         self.errors.len() == members && self.errors.iter().all(|w| !w.error.code.is_transient())
     }

@@ -21,8 +21,8 @@ use crate::member_errors::MemberErrors;
 use crate::outgoing::{Reply, Route};
 use crate::target::Target;
 
-/// Timeout for one round over the members. The first member's share is slightly longer than its own proposal
-/// timeout.
+/// Timeout for trying all metadata nodes once. The first node gets most of this time, which is
+/// slightly longer than that node's own timeout for a Raft proposal.
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
 /// One sixteenth of the remaining time is kept for the members not yet tried, in case the current one hangs.
 const RESERVED_TIME_DIVISOR: u32 = 16;
@@ -32,7 +32,8 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(800);
 /// Interval at which a caller retries a direct call to the nearest member, if it has been using a
 /// distant member or a forwarding follower.
 const REROUTE_INTERVAL: Duration = Duration::from_secs(10);
-/// Replaces `REROUTE_INTERVAL` after a member has kept a call waiting, as a deposed leader does.
+/// Longer interval that is used instead of `REROUTE_INTERVAL` after a direct call to a metadata
+/// node has failed with `Timeout` or `NoQuorum`. A deposed leader keeps calls waiting in this way.
 const REROUTE_AFTER_DELAY: Duration = Duration::from_secs(120);
 
 /// How calls reach the leader.
@@ -86,7 +87,7 @@ pub struct Refused {
     pub may_have_effect: bool,
 }
 
-/// The reason a round produced no response.
+/// Why one round of attempts at the metadata nodes produced no successful response.
 enum RoundError {
     /// An error that every member would return, with the errors collected earlier in the round.
     Verdict(RpcError, MemberErrors),
@@ -175,7 +176,8 @@ impl Members {
     ) -> usize {
         let last = index_or_first(members, self.leader().as_ref());
 
-        // A near member that is cut off from the leader would serve an outdated map without an error.
+        // Do not switch to the nearest metadata node for `GetTopology`. If that node is cut off
+        // from the leader, it would return an outdated cluster map instead of an error.
         let is_due = |at: Instant| Instant::now() >= at && request.kind() != CallKind::GetTopology;
         if self.routing().expires.is_none_or(is_due) {
             *self.routing() = Routing {
@@ -484,7 +486,8 @@ impl Members {
         let mut errors = MemberErrors::default();
         let mut has_retried_hint = false;
         let mut next = Some(self.choose_first_member(&members, request, deadline).await);
-        // The follower that is asked a second time, to forward the call.
+        // Index of a follower that has rejected the direct call, and is asked again to forward the
+        // call to the leader.
         let mut forwarder = None;
 
         while let Some(at) = next {
@@ -573,7 +576,9 @@ impl Members {
                         .await
                         .first()
                         .copied();
-                    // During an election, another round is better than waiting for a dead member.
+                    // If the last node tried had no leader, an election may be in progress. Then
+                    // end this round instead of dialling an unconnected remote node, which may be
+                    // dead. Retrying is quicker than waiting for it.
                     nearest.filter(|&to| {
                         members[to].address.is_loopback()
                             || self.endpoint.pool.distance(&members[to]).is_some()

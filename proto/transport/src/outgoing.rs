@@ -20,9 +20,11 @@ use crate::tls::negotiated_version;
 
 /// Minimum time allowed for connecting to another machine, even if the call's timeout is shorter.
 const MIN_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
-/// The slowest rate at which a peer may claim to receive and relay a request.
+/// Slowest transfer rate that is tolerated for a request. A peer's progress reports can extend a
+/// call by at most the time that the request's bytes take at this rate.
 const MIN_BYTES_PER_SECOND: f64 = 4096.0;
-/// How long a metadata node may claim to wait for replication, such as that of a snapshot to a new member.
+/// Maximum time for which a metadata node's progress reports can keep a call open while it waits
+/// for replication, for example while it sends a snapshot to a new member.
 const MAX_REPLICATION_WAIT: Duration = Duration::from_secs(6 * 3600);
 
 /// Which node serves a call.
@@ -177,7 +179,8 @@ struct PendingResponse {
 }
 
 impl PendingResponse {
-    /// Follows the peer's progress reports, and returns the length prefix of the response. Cancel-safe.
+    /// Waits for the length prefix of the response, and returns it. Each progress report that the
+    /// peer sends first extends the deadline. Cancel-safe.
     async fn read_length_prefix(&mut self, target: &Target) -> Result<[u8; 4], RpcError> {
         loop {
             match self.prefix.first_chunk() {

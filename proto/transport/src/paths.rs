@@ -17,8 +17,8 @@ use crate::tls::{DATA_PATH_VERSION, negotiated_version};
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(1500);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Converts distances to sort keys. A distance close to the shortest becomes zero, and an unknown
-/// distance becomes `Duration::MAX`.
+/// Converts round-trip times to sort keys. Times close to the shortest all become zero, so that
+/// those nodes rank equally. An unknown time becomes `Duration::MAX`.
 fn distance_sort_keys(distances: &[Option<Duration>]) -> Vec<Duration> {
     let nearest = distances
         .iter()

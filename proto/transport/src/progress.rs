@@ -17,7 +17,8 @@ const BYTES_PER_REPORT: usize = 8 << 10;
 /// Interval at which progress is passed on to a remote caller, or to a future that waits in
 /// `Progress::share`.
 pub(crate) const REPORT_INTERVAL: Duration = Duration::from_millis(200);
-/// How long the remaining slots of a put may make no progress once there are enough receipts. Internal and unstable.
+/// Once a put has enough receipts, it keeps waiting for the remaining disks until they have made no
+/// progress for this long. Internal and unstable.
 #[doc(hidden)]
 pub const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
 
@@ -76,7 +77,7 @@ impl Progress {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds `work` to the group.
+    /// Wraps `work` so that the progress that it reports is recorded in this `Progress`.
     pub fn track<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
         // Box the future, because each wrapper would otherwise double its size.
         let work = Box::pin(work);
@@ -108,8 +109,9 @@ impl Progress {
         }
     }
 
-    /// Runs `work`, which is waiting for this group, and reports the group's progress to the
-    /// timeouts that enclose `work`.
+    /// Runs `work`, and counts any progress of the futures that `self` tracks as progress of
+    /// `work`. Use it when `work` is waiting for those futures, so that its timeouts do not expire
+    /// while they transfer data.
     pub async fn share<F: Future>(&self, work: F) -> F::Output {
         let mut work = std::pin::pin!(work);
         let started = Instant::now();

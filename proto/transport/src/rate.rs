@@ -20,7 +20,8 @@ pub struct Rate {
 struct TokenBucket {
     left: u64,
     at: Duration,
-    /// The rate of the latest call. Principals of different roles have different rates.
+    /// The rate limit that was passed with the latest call. It is stored per bucket, because
+    /// principals of different roles have different limits.
     rate: Rate,
 }
 

@@ -187,8 +187,9 @@ impl Renewal {
         }
     }
 
-    /// Returns whether the directory already holds a not-yet-valid certificate that starts no later than
-    /// `new`. Replacing it on every retry would postpone the start forever.
+    /// Returns whether the identity directory already holds a certificate that is not valid yet,
+    /// but becomes valid no later than `new`. Such a certificate must be kept. If every retry
+    /// replaced it with one that starts later, none would ever become valid.
     fn has_earlier_pending(&self, new: &Peer, now_ms: u64) -> bool {
         let waiting = Identity::load_with_certificate(&self.folder, CERT_FILE);
         waiting.is_ok_and(|w| w.peer().is_ahead(now_ms) && w.peer().begins_ms <= new.begins_ms)

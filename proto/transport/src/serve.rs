@@ -101,8 +101,9 @@ impl Endpoint {
     /// Serves calls until the endpoint is closed.
     pub async fn serve<H: Handler>(&self, handler: Arc<H>) {
         while let Some(incoming) = self.sockets.main.accept().await {
-            // An unvalidated source address may be forged. Charge its handshake to a shared
-            // placeholder address, so that it cannot use up the real owner's slots.
+            // An unvalidated source address may be forged. Count its handshake against a shared
+            // placeholder address, so that an attacker cannot use up the handshake limit of the
+            // host that really has that address.
             let anonymous = IpAddr::from([0; 4]);
             let handshakes = self.budgets.handshakes();
             let may_skip_validation = handshakes.standing(&anonymous).own < UNVALIDATED_HANDSHAKES;
@@ -149,7 +150,8 @@ impl Endpoint {
                                 drop(handshake_slot);
                                 server.serve_quic_connection(connection).await;
                             }
-                            // The client dialled several nodes, and has finished with a nearer one.
+                            // The client abandoned the handshake, which is not an error. It dials
+                            // several nodes at once, and a nearer node has already served it.
                             Ok(Err(ConnectionError::ConnectionClosed(close)))
                                 if close.error_code == TransportErrorCode::APPLICATION_ERROR => {}
                             Ok(Err(error)) => tracing::info!(
@@ -208,7 +210,8 @@ struct ConnectionServer<H> {
 }
 
 impl<H: Handler> ConnectionServer<H> {
-    /// Charges a call to its principal at once, and returns the work that serves or rejects it.
+    /// Immediately counts a call against the caller's limits. Returns a future that serves the
+    /// call, or that responds with `Busy` if a limit is exceeded.
     fn admit_call(
         &self,
         peer: &Peer,
@@ -287,8 +290,9 @@ impl<H: Handler> ConnectionServer<H> {
                         expiry_timer.as_mut().reset(Instant::now() + peer.remaining(now_ms()).min(LONGEST_SLEEP));
                         continue;
                     }
-                    // A peer that renewed in time has long since moved to a new connection. Let the calls in
-                    // flight finish.
+                    // The peer's certificate has expired, so accept no more calls, but let those in
+                    // flight finish. A peer that renewed its certificate in time already uses a new
+                    // connection.
                     while calls.join_next().await.is_some() {}
                     // Give the peer time to read the last responses and disconnect, then close the
                     // connection.
@@ -399,8 +403,8 @@ struct RequestHeader {
 
 /// Reads a request header.
 ///
-/// The declared length alone reserves nothing: memory is reserved one step at a time, just before that step
-/// is read.
+/// Memory is reserved in steps of `HEADER_STEP` bytes as the header arrives. A caller therefore
+/// cannot tie up memory just by declaring a large length.
 async fn read_request(
     receive: &mut RecvStream,
     budget: &PrincipalBudget,

@@ -16,8 +16,9 @@ const MAX_FRAME: usize = 256 << 10;
 /// Size of the socket's read buffer. rustls reads at most one record at a time, so without a buffer
 /// each record would cost a system call.
 const READ_BUFFER: usize = 128 << 10;
-/// The client sends this many bytes after the handshake, and the server returns them once it has admitted the
-/// connection. A path that drops full-sized packets fails here, and not in a call.
+/// Size in bytes of the test message that the client sends after the TLS handshake. The server
+/// replies with as many bytes once it has admitted the connection. If the network drops full-sized
+/// packets, this makes the setup fail instead of a later call.
 const GREETING_BYTES: usize = 12 << 10;
 /// Timeout for the handshake and the greeting together.
 pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -100,7 +101,8 @@ impl FrameReceiver {
     }
 }
 
-/// Limits on draining a call that was dropped locally. Past either limit, the connection is closed and not reused.
+/// Limits on reading and discarding the rest of a call that this process has abandoned. If either
+/// limit is exceeded, the connection is closed instead of being reused.
 #[derive(Clone, Copy)]
 pub(crate) struct DrainLimits {
     pub(crate) time: Duration,
@@ -172,7 +174,8 @@ impl Exchange {
         };
 
         tokio::select! {
-            // A reset must not be followed by the frame that marks a complete body.
+            // Check for a reset first. Otherwise the writer could still send the empty final frame,
+            // and the peer would take an aborted body for a complete one.
             biased;
             () = abandoned => Err(io::ErrorKind::ConnectionAborted.into()),
             moved = transfer => moved,

@@ -33,8 +33,9 @@ use crate::tls::{DATA_PATH_VERSION, negotiated_version, tcp_peer};
 /// Minimum body size for TCP. Smaller bodies stay on QUIC.
 const MIN_BULK_BYTES: u64 = 192 << 10;
 const MAX_PER_PEER: usize = 24;
-/// Time after which an idle connection is closed. It is shorter than a put's timeout, so that a retry does not pick
-/// another connection whose packets a firewall drops.
+/// Time after which an idle connection is closed. If a firewall starts to drop TCP packets, a put
+/// times out. This time is shorter than the put's timeout, so the other idle connections are closed
+/// by then and the retry cannot pick one of them.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time after a failed dial during which no new dial is attempted.
 const BACKOFF: Duration = Duration::from_secs(10);
@@ -73,8 +74,9 @@ struct PeerConnections {
 }
 
 impl PeerConnections {
-    /// Returns whether another dial may start. The number of connections about doubles with each
-    /// round of dials, so a short transfer makes few handshakes.
+    /// Returns whether another TCP connection to this peer may be dialled. The number of concurrent
+    /// dials grows with the number of established connections, so the pool about doubles at each
+    /// step, and a short transfer makes few handshakes.
     fn may_dial(&self) -> bool {
         self.dialling <= self.established
             && self.dialling + self.established < MAX_PER_PEER

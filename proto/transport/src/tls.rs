@@ -20,8 +20,8 @@ use crate::error::TlsError;
 use crate::identity::{Identity, Peer};
 use crate::provider::provider;
 
-/// The version of the wire protocol from which data nodes may listen on TCP, and accept a gateway's shards and batches
-/// for erasure-coded pools.
+/// The first version of the wire protocol in which a data node may listen on TCP. From this version
+/// on, it also accepts shards directly from a gateway, and batches for erasure-coded pools.
 pub(crate) const DATA_PATH_VERSION: u16 = 4;
 const DATA_PATH_ALPN: &[u8] = b"wmall/4";
 const TCP_ALPN: &[u8] = b"wmall-tcp/1";

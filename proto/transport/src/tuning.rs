@@ -41,17 +41,21 @@ const LOOPBACK_WINDOW: u64 = 1 << 20;
 /// Time without any packet from the peer after which a connection is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// Keep-alive interval between machines. It can be longer, because sending a keep-alive restarts
-/// the sender's idle timer, which leaves the whole timeout for retransmissions.
+/// Keep-alive interval for connections to other machines. It can be longer than `KEEP_ALIVE`,
+/// because sending a keep-alive restarts the sender's idle timer. A lost keep-alive therefore still
+/// has all of `IDLE_TIMEOUT` to be retransmitted.
 const REMOTE_KEEP_ALIVE: Duration = Duration::from_millis(2500);
 /// The round-trip time that is assumed until it has been measured. A lost handshake packet is
 /// retransmitted after three times this value.
 const INITIAL_ROUND_TRIP: Duration = Duration::from_millis(120);
 
-/// Returns the initial window in bytes for a principal's connection number `own`: the full window for the
-/// first, a quarter for the second, a ninth for the third, and so on. However many connections it opens
-/// before the windows are recomputed, a principal gets less than twice [`FULL_WINDOW`] in total, plus
-/// [`FIRST_WINDOW`] per connection.
+/// Returns the initial flow control window in bytes for a new connection. Its principal now has
+/// `own` connections, and the server has `all`.
+///
+/// A principal's first connection gets the full window, the second a quarter of it, the third a
+/// ninth, and so on. However many connections the principal opens before the windows are
+/// recomputed, it gets less than twice [`FULL_WINDOW`] in total, plus [`FIRST_WINDOW`] per
+/// connection.
 pub(crate) fn first_window_of(own: u64, all: u64) -> u64 {
     window_of(own.max(1).saturating_mul(own.max(1)), all)
 }

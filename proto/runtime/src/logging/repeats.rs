@@ -120,7 +120,9 @@ impl<S> Filter<S> for LogRateLimiter {
         true
     }
 
-    /// Without this hint, log records of other crates are processed regardless of their level.
+    /// Declares that this filter passes every level, so that the configured log filter sets the
+    /// maximum level. Without a hint, log records of other crates would be processed regardless of
+    /// their level.
     fn max_level_hint(&self) -> Option<LevelFilter> {
         Some(LevelFilter::TRACE)
     }

@@ -1,6 +1,7 @@
-//! A write buffer for a view. Writes go to memory, and a background thread passes them to the engine in large
-//! batches. Engines have a cost per batch and per key, and keys such as counters are rewritten by every log
-//! entry.
+//! A write buffer for a view, which is a database that can be rebuilt from a log. Writes go to
+//! memory, and a background thread passes them to the database engine in large batches. This saves
+//! work, because an engine has a cost per batch and per key, and every log entry rewrites some of
+//! the same keys, such as counters.
 //!
 //! Buffering does not weaken recovery: the log is replayed from the position stored in the view, and that
 //! position is written together with the changes that it covers. [`BufferLimits`] limits the buffered bytes; at the
@@ -92,7 +93,7 @@ struct SharedBuffer<S> {
     writing: Mutex<()>,
 }
 
-/// A view with an in-memory write buffer.
+/// A database that collects writes in memory, and passes them to the engine `S` in large batches.
 pub struct Buffered<S> {
     shared: Arc<SharedBuffer<S>>,
     thread: Option<JoinHandle<()>>,
@@ -114,7 +115,8 @@ impl<S: OnDisk> SharedBuffer<S> {
     /// Writes all buffered changes to the engine.
     fn drain(&self) -> Result<(), StoreError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        // After a failed write, keep its changes readable and write no later ones.
+        // Once a write to the engine has failed, write nothing more. The changes of the failed
+        // write stay in `frozen`, where reads still find them.
         if let Some(error) = self.signal().failed.clone() {
             return Err(error);
         }
@@ -131,7 +133,8 @@ impl<S: OnDisk> SharedBuffer<S> {
             self.engine.apply(&frozen)
         };
 
-        // After a failure the frozen changes stay readable; the owner stops at its next write.
+        // Discard the changes in `frozen` only if the engine now has them. After a failure they
+        // must stay readable, and the next write to the buffer returns the error.
         if outcome.is_ok() {
             let mut tables = self.write();
             (tables.frozen, tables.frozen_bytes) = Default::default();
@@ -236,8 +239,9 @@ impl<S: OnDisk> Store for Buffered<S> {
         after: Option<&[u8]>,
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
-        // Read the engine's first page without the lock, so that writers do not wait while the
-        // engine syncs. The page is valid only if `frozen` has not been replaced meanwhile.
+        // Read the first page of results from the engine without holding the lock on `tables`, so
+        // that writers are not blocked if the read has to wait for a sync. If a flush replaces
+        // `frozen` meanwhile, the page may be outdated and is read again below.
         let pages = || EngineCursor::new(&self.shared.engine, prefix, after, limit, bytes);
         let frozen_before = Arc::downgrade(&self.shared.read().frozen);
         let mut stored = pages();

@@ -1,11 +1,13 @@
-//! Looks up keys without the engine's lock, which a flush or a compaction holds during five syncs.
+//! Looks up keys in an LSM tree without taking the tree's own lock. A flush or a compaction holds
+//! that lock across five disk syncs, which would stall every read.
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use lsm_tree::table::filter::standard_bloom::Builder;
 use lsm_tree::{AbstractTree, AnyTree, InternalValue, Memtable, SeqNo};
 
-/// Searches one version of the tables. The engine does not export the type of a version.
+/// A closure that looks up a key in one fixed set of the LSM tree's on-disk tables. It is a closure
+/// because `lsm_tree` does not export the type of such a set, which it calls a version.
 type SearchTables = dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + Sync;
 
 #[derive(Clone)]
@@ -69,7 +71,9 @@ impl PointLookup {
         self.refresh(AnyTree::active_memtable);
     }
 
-    /// Releases the replaced tables. The memtable stays, because its flush may be in progress.
+    /// Switches lookups to the tables that a compaction produced, and releases the old tables.
+    /// Lookups keep using the same memtable, because a flush of that memtable may still be in
+    /// progress.
     pub(super) fn after_compaction(&self) {
         self.refresh(|_| self.sources().memtable);
     }

@@ -25,8 +25,8 @@ const FLUSH_BYTES: u64 = wmall_kv::BULK_BYTES as u64;
 /// Memtable size in bytes that triggers a flush in a large tree, where each compaction rewrites
 /// more data.
 const LARGE_FLUSH_BYTES: u64 = 3 * FLUSH_BYTES;
-/// A write flushes the memtable if the last flush is this old, so that a lightly used view stays near the end
-/// of its log.
+/// A write also flushes the memtable if the last flush is at least this old. A database with few
+/// writes then has little of its log to replay after a crash.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of level-0 runs awaiting compaction. Beyond this, writers help to compact.
 const MAX_LEVEL0_RUNS: usize = 16;
@@ -53,7 +53,8 @@ struct Tree {
     /// Time of the last memtable flush. The lock is held while changes are applied.
     last_flush: Mutex<Instant>,
     lookup: Arc<PointLookup>,
-    /// Set by a failed flush, which leaves changes in a memtable that only the engine searches.
+    /// Whether a flush has failed. Its changes then remain in a sealed memtable, which `lookup`
+    /// does not search, so reads must go through `tree`.
     has_sealed_memtable: AtomicBool,
     merger: Merger,
 }
@@ -97,7 +98,8 @@ impl Tree {
         let seqno = SequenceNumberCounter::default();
         let visible = SequenceNumberCounter::default();
         let config = Config::new(directory.join(name), seqno.clone(), visible.clone());
-        // Partition filters and indexes: otherwise one lookup would reload a whole one after cache eviction.
+        // Split the tables' Bloom filters and indexes into partitions. Otherwise, after an eviction
+        // from the cache, a single lookup would have to reload a whole filter or index.
         let in_parts = || PinningPolicy::new([false, true]);
         let config = config
             .filter_block_partitioning_policy(in_parts())
@@ -374,7 +376,8 @@ impl Store for LsmStore {
         Ok(Box::new(beside))
     }
 
-    /// Flushing one table commits the swap, so after a crash either the old or the new tree is active.
+    /// Makes the replacement tree active by giving it the next generation number. A single flush
+    /// makes that number durable, so after a crash either the old or the new tree is active.
     fn swap_in(&self) -> Result<(), StoreError> {
         let nothing = || StoreError("there is no replacement database to swap in".into());
         let tree = self.lock_replacement().take().ok_or_else(nothing)?;

@@ -17,15 +17,16 @@ use crate::volume::free_bytes;
 
 /// Compactions that one new table can trigger: into the first level, and from there downwards.
 const COMPACTIONS_PER_PASS: usize = 3;
-/// Minimum size of a bulk write, in bytes.
+/// Minimum size in bytes of a write that switches the tree to the large first level, `BULK_LEVEL`.
 const BULK_BYTES: u64 = 64 << 20;
-/// A tree of this size always gets the large first level, so that a key passes through fewer levels.
+/// Size in bytes from which a tree uses `BULK_LEVEL` regardless of the size of its writes, if there
+/// is enough free space. With a larger first level, each key is compacted through fewer levels.
 pub(super) const LARGE_TREE_BYTES: u64 = 512 << 20;
-/// Number of consecutive smaller writes after which the first level shrinks again. Shrinking compacts the
-/// whole level.
+/// Number of consecutive writes below `BULK_BYTES` after which the tree returns from `BULK_LEVEL`
+/// to the default first level. Returning is expensive, because it compacts the whole level.
 const BULK_MODE_WRITES: u8 = 16;
-/// Free bytes required for a large first level. Compacting it writes up to half of this before any table is
-/// deleted.
+/// Minimum free disk space in bytes for using `BULK_LEVEL`. A compaction of that level writes up to
+/// half this many bytes before it deletes any old table.
 const BULK_FREE_BYTES: u64 = 4 << 30;
 
 /// Free bytes that a compaction with the default first level may need.
@@ -61,7 +62,8 @@ impl FirstLevel {
     }
 }
 
-/// Returns the number of writes for which bulk mode remains on, after a write of `bytes` bytes.
+/// Returns the new value of `bulk_writes_left` after a write of `bytes` bytes. A write of at least
+/// `BULK_BYTES` restarts the countdown, and a smaller write decrements it.
 fn count_write(bulk_writes_left: u8, bytes: u64) -> u8 {
     if bytes >= BULK_BYTES {
         BULK_MODE_WRITES
@@ -74,7 +76,8 @@ struct CompactionState {
     tree: AnyTree,
     lookup: Arc<PointLookup>,
     seqno: SequenceNumberCounter,
-    /// Number of further writes for which bulk mode remains on.
+    /// Number of small writes that remain until the last bulk write no longer selects the large
+    /// first level.
     bulk_writes_left: AtomicU8,
 }
 

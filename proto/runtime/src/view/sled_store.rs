@@ -134,12 +134,13 @@ impl SledStore {
     }
 }
 
-/// Frees the garbage left by a batch of `changes` changes.
+/// Frees the old page versions that sled leaves in memory after a batch of `changes` changes.
 ///
-/// sled pins the epoch once per batch, and each change leaves an old version of a page, but one pin frees at
-/// most eight bags of 64 objects. Batches of thousands of keys create garbage faster than that. In
-/// measurements, 13 KiB remained per key (2.6 GiB after 600,000 keys) regardless of the cache limit. This
-/// function reduces that to 0.15 GiB at the same speed.
+/// sled reclaims memory with `crossbeam_epoch`, which frees at most eight bags of 64 objects each
+/// time the epoch is pinned. sled pins it only once per batch, but every change leaves an old page
+/// version, so batches of thousands of keys create garbage faster than it is freed. In
+/// measurements, 13 KiB remained per key (2.6 GiB after 600,000 keys) regardless of the cache
+/// limit. The extra pins here reduce that to 0.15 GiB at the same speed.
 fn collect_garbage(changes: usize) {
     const FREED_BY_A_FLUSH: usize = 128;
     for _ in 0..changes / FREED_BY_A_FLUSH + 1 {
@@ -206,7 +207,8 @@ impl Store for SledStore {
         Ok(Box::new(beside))
     }
 
-    /// A crash during the swap leaves the view marked suspect, since sled does not guarantee how much is on
+    /// Makes the replacement tree active. The database is marked as suspect during the swap, so
+    /// that a crash causes a rebuild: sled does not guarantee how much of the swap would be on
     /// disk.
     fn swap_in(&self) -> Result<(), StoreError> {
         self.distrust();

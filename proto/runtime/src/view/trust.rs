@@ -56,7 +56,8 @@ pub trait OnDisk: Store + Sized {
             )
             .ok()?;
 
-        // A view without a boot ID was never completely written, unless it is new.
+        // Check whether the database was written since the machine last booted. If it has no boot
+        // ID, it is either new and empty, which is fine, or it was never completely written.
         let is_same_boot = stored
             .as_deref()
             .map(|b| !b.is_empty() && b == boot.as_bytes());
@@ -127,7 +128,8 @@ fn directory_id(directory: &Path) -> Result<Vec<u8>, StoreError> {
     .into())
 }
 
-/// Records the current boot and the view's directory.
+/// Stores the machine's boot ID and the identity of `directory` in the database, so that the next
+/// start can detect a reboot or a copied database.
 pub(super) fn mark_origin(store: &impl OnDisk, directory: &Path) -> Result<(), StoreError> {
     store.apply(&Changes::from([(
         DIRECTORY_KEY.to_vec(),
@@ -142,7 +144,8 @@ fn sync_parent(directory: &Path) -> std::io::Result<()> {
         .map_or(Ok(()), |parent| fs::File::open(parent)?.sync_all())
 }
 
-/// Returns the path of the suspect marker. It lies next to the view's directory, which belongs to the engine.
+/// Returns the path of the marker file that makes the next start rebuild the database. The file is
+/// next to the database's directory, because the engine owns everything inside it.
 pub(super) fn suspect_marker_path(directory: &Path) -> PathBuf {
     directory.with_extension("suspect")
 }
@@ -215,7 +218,9 @@ impl ViewTrust {
 
     /// Removes the suspect marker after a completed operation, unless the view has failed in the meantime.
     pub(super) fn trust_unless_failed(&self) {
-        // Check twice: a thread that fails concurrently records its error first, and then sets the marker.
+        // Check again after removing the marker. Another thread may have failed in between, and
+        // then its marker was just removed. That thread records its error before it writes the
+        // marker, so the second check sees the failure.
         if self.failed().is_none() {
             self.trust();
         }
