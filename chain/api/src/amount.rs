@@ -2,7 +2,8 @@
 
 pub use wmall_chain_runtime::show_amount;
 
-/// Converts an amount such as `2.50` to units. The error is a message for the user.
+/// Converts an amount such as `2.50` to a count of the asset's smallest unit: 250 if `decimals`
+/// is 2. The error is a message for the user.
 pub fn parse_amount(text: &str, decimals: u8) -> Result<u64, String> {
     let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
     let width = usize::from(decimals);

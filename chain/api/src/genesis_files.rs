@@ -52,7 +52,8 @@ impl GenesisFiles {
     pub fn load(&self) -> Result<Genesis, GenesisError> {
         let genesis = self.0.load()?;
         match launch(&genesis, &self.sections()?, &BTreeMap::new()) {
-            // The fee asset may come from the predecessor's state.
+            // A chain that continues an earlier chain may inherit its fee asset. This check runs on
+            // an empty state, where that asset is missing, so ignore an error about fees.
             Err(BadGenesis::Parameters(BadParameters::Fees(_)))
                 if genesis.predecessor.is_some() =>
             {
@@ -195,7 +196,8 @@ mod tests {
                 Ok((protocol, None))
             );
 
-            // A successor needs the same upgrade, and nobody can remove the upgrade from a signed genesis.
+            // A successor chain starts from existing state, and needs the same protocol upgrade
+            // section. The validators' signatures cover that section, so nobody can remove it.
             assert!(launch(&genesis, &sections, &state).is_ok());
             assert_eq!(
                 launch(&genesis, &Sections::new(), &state).is_ok(),

@@ -7,7 +7,8 @@ use wmall_chain_runtime::points::MemberId;
 
 const FILE_HEADER: &str = "wmall member secret 1";
 
-/// The key of the hash that hides a merchant's member numbers. It cannot sign anything.
+/// A secret key with which a merchant hashes its customers' loyalty member numbers, so that the
+/// numbers do not appear on the chain. It cannot sign anything.
 #[derive(Clone)]
 pub struct MemberSecret([u8; 32]);
 

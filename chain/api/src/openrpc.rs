@@ -18,7 +18,8 @@ use crate::views::{
     TransactionView, ValidatorsView,
 };
 
-/// A parameter's descriptor, and its value in the example.
+/// The OpenRPC description of a method's parameter, and the value that the parameter has in the
+/// method's example call.
 type Parameter = (Value, Value);
 
 /// Collects methods, and the schemas that they share.

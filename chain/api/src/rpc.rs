@@ -16,7 +16,8 @@ use crate::views::{
     Subject, Submitted, TransactionView, ValidatorsView,
 };
 
-/// The default response of methods that were added after the trait was first released.
+/// Returns the JSON-RPC error "method not found". It is the default response of methods that were
+/// added after the trait was first released.
 fn unsupported<P>(_parameters: P) -> ErrorObjectOwned {
     ErrorCode::MethodNotFound.into()
 }

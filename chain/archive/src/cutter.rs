@@ -17,7 +17,8 @@ pub type CutPart = (KeyRange, Vec<Leaf>);
 
 /// Receives leaves in key order and emits parts. Holds at most one part in memory.
 pub struct PartCutter {
-    /// The prefix length, in bits, of a range that has not been split.
+    /// The number of leading bits that all keys of a part share, before any part is halved for
+    /// being too large.
     min_depth: u16,
     max_bytes: usize,
     range: KeyRange,
@@ -55,7 +56,8 @@ impl PartCutter {
         loop {
             if !self.range.contains(&key) {
                 done.push(self.take_part());
-                // Only an unsorted input runs out of ranges. Its parts fail the check against the root.
+                // The key space can end here only if the leaves were not sorted. The resulting
+                // parts then fail verification against the state root.
                 if !self.advance() {
                     return done;
                 }

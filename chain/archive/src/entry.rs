@@ -21,8 +21,8 @@ struct BareReceipt {
     events: Vec<Event>,
 }
 
-/// A block as stored in a segment. An idle block takes at most 24 bytes, including its length prefix and
-/// table entry.
+/// A block as stored in a segment. An idle block, whose only state change is to the block history,
+/// takes at most 24 bytes, including its length prefix and its offset in the segment's table.
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct BlockEntry {
     epoch: u64,
@@ -147,7 +147,8 @@ impl BlockEntry {
             return Err(mismatch());
         }
 
-        // The receipts of scheduled actions come last, and their ids follow from their events.
+        // The receipts of scheduled actions come last. They have no transaction, so their ids are
+        // computed from their events.
         let mut ids = executed.into_iter().map(|(_, id)| id);
         let with_id = |BareReceipt { code, fee, events }| {
             Some(Receipt {

@@ -82,7 +82,8 @@ impl ArchiveName {
         ObjectName::new(format!("{self}{SUFFIX_SEPARATOR}{suffix:016x}"))
     }
 
-    /// Returns the name to list after in order to find the files whose last block is `height` or later.
+    /// Returns a cursor for listing the bucket. A listing that starts after this name yields the
+    /// files of `kind` whose last block is `height` or later.
     pub fn before(kind: Kind, height: Sequence) -> Result<ObjectName, NameError> {
         // A full name extends this prefix, so it sorts after it.
         ObjectName::new(format!("{}{:020}", kind.prefix(), height.0))

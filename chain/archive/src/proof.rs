@@ -6,7 +6,8 @@ use wmall_rbft::{Checker, Digest};
 
 use crate::block::StoredBlock;
 
-/// Proof that a segment's last block is in the chain. Parent hashes extend it to the segment's other blocks.
+/// Proof that a segment's last block is in the chain. Each block contains its parent's hash, so
+/// this also proves the segment's earlier blocks.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentProof {
     /// A checkpoint at or after the segment's last block.

@@ -13,7 +13,8 @@ use crate::start::SegmentStart;
 use crate::table::BlockPlace;
 use crate::writer::MAGIC;
 
-/// Maximum encoded size of a [`SegmentStart`] in bytes. Its history has at most 64 roots.
+/// Maximum encoded size of a [`SegmentStart`] in bytes. Its only variable-size field, `history`,
+/// holds at most 64 hashes.
 const MAX_START_BYTES: u32 = 4096;
 
 /// Reads the blocks of a segment in order.

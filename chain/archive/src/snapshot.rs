@@ -18,8 +18,8 @@ use wmall_rbft::{ChainId, Digest, Sequence};
 const MAGIC: &[u8; 16] = b"wmall.snapshot.1";
 /// Magic bytes of a version 2 index, which lists the key range of each part.
 const MAGIC_2: &[u8; 16] = b"wmall.snapshot.2";
-/// Marks a version 2 index in encodings without magic bytes. It occupies the position of a version 1 index's
-/// sequence.
+/// The first value in the encoding of a version 2 index. A version 1 index starts with its height
+/// instead, so a decoder can tell the two apart even without the file's magic bytes.
 const VERSION_2: Sequence = Sequence(u64::MAX);
 /// Maximum size of a snapshot index in bytes.
 pub const MAX_INDEX: u64 = 32 << 20;
@@ -147,7 +147,8 @@ impl SnapshotIndex {
         let count = self.parts.len() as u64;
         let is_part_count_valid = match self.ranges.len() as u64 {
             0 => count == uniform,
-            // Splitting a part adds at most one part per key bit, and only large parts are split.
+            // Bound the number of parts. Only large parts are split, and halving one repeatedly
+            // adds at most one part for each of the 256 key bits.
             ranges => count == ranges && count <= uniform + 256 * (1 + checkpoint.leaves / 1024),
         };
 

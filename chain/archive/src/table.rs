@@ -16,7 +16,8 @@ use crate::start::SegmentStart;
 /// Minimum distance between waypoints in bytes. Waypoints lie on block boundaries.
 const WAYPOINT_BYTES: u64 = 1 << 20;
 
-/// An offset at which reading can start, with the chain's position there.
+/// A point in a segment at which reading can start: the byte offset of a block, and the data needed
+/// to recompute that block's header.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct Waypoint {
     offset: u64,
@@ -26,7 +27,7 @@ struct Waypoint {
 /// The offsets of a segment's blocks, and the waypoints from which they can be read.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentTable {
-    /// The segment's start time, to which proposal times are relative.
+    /// The segment's start time. Each block's proposal time is stored as an offset from this time.
     time: Time,
     /// Byte offset of each block, followed by the end offset of the last block.
     offsets: Vec<u64>,
@@ -40,7 +41,7 @@ pub struct BlockPlace {
     pub bytes: Range<u64>,
     /// The chain's position before the first block in that range.
     pub start: SegmentStart,
-    /// The segment's start time, to which proposal times are relative.
+    /// The segment's start time. Each block's proposal time is stored as an offset from this time.
     pub(crate) time: Time,
 }
 

@@ -40,7 +40,8 @@ impl AddressSecret {
         self.0
     }
 
-    /// Returns the public key for the shop's terms.
+    /// Returns the public key to which buyers encrypt their delivery addresses. The shop publishes
+    /// it in its terms.
     pub fn public(&self) -> [u8; 32] {
         curve25519_dalek::MontgomeryPoint::mul_base_clamped(self.0).0
     }

@@ -228,8 +228,9 @@ impl ChainFile {
         }
     }
 
-    /// Returns the digest that a validator signs. The chain id covers the validators' keys, and their signatures
-    /// cover the sections.
+    /// Returns the digest that a validator signs to join the genesis. It includes the modules'
+    /// `sections`, which are not hashed into the chain id. The chain id fixes the validators' keys,
+    /// and their signatures in turn fix the sections.
     pub(crate) fn signing_digest(&self, sections: &Sections, address: &String) -> [u8; 32] {
         let mut signed = encode(&(self.genesis().id().0, address));
         if !sections.is_empty() {

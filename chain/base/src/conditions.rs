@@ -33,9 +33,11 @@ pub struct ArchiveView {
 }
 
 impl ArchiveView {
-    /// Returns whether the last scan is valid for a store whose cluster map has this version.
+    /// Returns whether the validator's last scan for missing archive files still applies to a store
+    /// whose cluster map has version `map_version`.
     ///
-    /// A metadata restore raises the version by at least 65,536, which invalidates earlier scans.
+    /// Restoring the store's metadata raises the version by at least 65,536, which invalidates
+    /// earlier scans.
     pub fn is_scanned_at(&self, map_version: u64) -> bool {
         self.scanned_map_version
             .is_some_and(|scanned| scanned.abs_diff(map_version) < 1 << 16)

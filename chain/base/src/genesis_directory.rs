@@ -64,7 +64,8 @@ impl GenesisDirectory {
 
     /// Creates the directory and writes `chain.toml`. Fails if that file exists.
     ///
-    /// A protocol after [`FirstUpgrade::FROM`] is written as a [`FirstUpgrade`].
+    /// If `chain` asks for a protocol newer than [`FirstUpgrade::FROM`], the file states that older
+    /// protocol, and gets a [`FirstUpgrade`] section that names the newer one.
     pub fn create(&self, chain: &ChainFile, sections: &Sections) -> Result<(), FileError> {
         let mut chain = chain.clone();
         let mut sections = sections.clone();

@@ -1,5 +1,5 @@
-//! Session proofs. Callers that share a visitor token each prove that they hold their own session
-//! key.
+//! Session proofs, which tell apart callers that share one visitor access token. Each caller sends
+//! a signature to prove that it holds its own session key.
 
 use wmall_rbft::{Checker, PublicKey, Signature, Signer, Zip215};
 

@@ -177,8 +177,9 @@ impl StatusView {
     /// Returns whether the validator lacks the chain's current state, so that clients should prefer
     /// another validator.
     ///
-    /// A `locating` validator is not behind, because every validator checks its position from time
-    /// to time. A follower that reaches no validator is behind, as it may have lost its seat.
+    /// The state `locating` does not count as behind, because every validator compares its height
+    /// with its peers' from time to time. A follower (a non-voting node) that reaches no validator
+    /// does count, as it may have been removed from the validator set.
     pub fn is_behind(&self) -> bool {
         matches!(
             &*self.state,

@@ -35,8 +35,11 @@ pub enum TokenRole {
 }
 
 impl TokenRole {
-    /// Returns the token file's line for a token. A restricted role stands before the hash, so that a release without
-    /// roles rejects the token instead of letting it see everything.
+    /// Returns the token file's line for a token.
+    ///
+    /// The visitor, holder and staff roles are written before the hash. A release that knows no
+    /// roles expects the hash in that position, so it rejects the token instead of letting it see
+    /// everything.
     fn line(self, name: &str, hash: &str) -> String {
         match self {
             Self::Visitor => format!("{name} visitor {hash}"),

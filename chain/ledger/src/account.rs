@@ -14,8 +14,8 @@ pub const MAX_KEYS: usize = 16;
 /// order, without waiting for other lanes.
 pub const MAX_LANES: usize = 16;
 
-/// The time from which each replaced key no longer counts for its account. Needs protocol 5.
-/// Internal and unstable.
+/// For each key that was removed from an account, the time in milliseconds from which the key is no
+/// longer valid for that account. Needs protocol 5. Internal and unstable.
 #[doc(hidden)]
 pub const RETIRED_KEYS: Table<(AccountId, PublicKey), u64> = Table::new(0, "retired-keys");
 
@@ -140,7 +140,8 @@ impl Holding {
         }
     }
 
-    /// Decodes `value` as a holding if `key` is a holding's key, whose second half is derived from the asset.
+    /// Decodes a state entry as a holding, or returns `None` if it is another kind of entry. A
+    /// holding is recognised by the second half of `key`, which is derived from its asset id.
     pub(crate) fn stored_at(key: &Key, value: &[u8]) -> Option<Self> {
         let found: Self = decode(value).ok()?;
         let expected_key = keys::holding(&AccountId([0; 32]), found.asset);

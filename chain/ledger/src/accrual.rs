@@ -19,17 +19,19 @@ pub const STREAM: Table<(), Stream> = Table::new(0, "stream");
 /// The holders' shares, by [`AccountId::prefix`].
 pub const SHARES: Table<[u8; 16], Share> = Table::new(0, "shares");
 
-/// The number of fractional bits in the index, and in what a share has accrued.
+/// The number of fractional bits in the fixed-point values `Stream::index` and `Share::accrued`.
 const FRACTION_BITS: u32 = 64;
 
-/// The income of an asset's holders.
+/// Income, such as dividends, that is released evenly over time to the holders of an asset, in
+/// proportion to their balances.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Stream {
     /// The module that adds the income and pays it out.
     pub module: u16,
     /// The asset whose holders earn.
     pub asset: AssetId,
-    /// The prefixes of the module accounts whose balances do not earn.
+    /// The module accounts whose balances earn no income, each given by the first 16 bytes of its
+    /// id.
     pub idle: Vec<[u8; 16]>,
     /// The total number of units of the asset that earn income.
     pub earning: u64,
@@ -43,19 +45,23 @@ pub struct Stream {
     pub until_ms: u64,
 }
 
-/// A holder's part of the stream.
+/// The income that one holder has earned from the `Stream`, and the data needed to bring that
+/// amount up to date.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Share {
-    /// Units that are deposited in an idle account, but still earn income for this holder.
+    /// The amount of the asset that this holder has deposited in a module account. That account
+    /// earns nothing itself; the income on this amount goes to the holder.
     pub deposited: u64,
-    /// The stream's index when `accrued` was computed.
+    /// The value of `Stream::index`, the cumulative income per unit, when `accrued` was last
+    /// computed.
     pub index: u128,
     /// The unclaimed income, with 64 fractional bits.
     pub accrued: u128,
 }
 
 impl Stream {
-    /// Releases the income up to `now`. While no unit earns, the income waits for the next funding.
+    /// Releases to the holders the part of the pending income that is due by `now`. If nobody holds
+    /// a balance that earns income, the income stays pending for the next funding.
     pub(crate) fn advance(&mut self, now: Time) {
         let elapsed = now.0.min(self.until_ms).saturating_sub(self.from_ms);
         let share = u128::from(self.pending).saturating_mul(elapsed.into());
@@ -75,8 +81,8 @@ impl Stream {
         self.idle.contains(&account.prefix()) || intake(state, account).is_some()
     }
 
-    /// Returns `share` with its income accrued up to the stream's index. `balance` must not have
-    /// changed since the share was stored.
+    /// Returns `share` with the income added that its holder has earned since the share was stored.
+    /// The holder's `balance` must not have changed in that time.
     pub(crate) fn settled(&self, share: Option<Share>, balance: u64) -> Share {
         let share = share.unwrap_or_default();
         let units = u128::from(balance.saturating_add(share.deposited));
@@ -88,7 +94,8 @@ impl Stream {
         }
     }
 
-    /// Returns an account's share as of the stream's index.
+    /// Loads an account's share, and adds the income that the stream has released to the account
+    /// since the share was stored.
     pub(crate) fn share(&self, state: &Overlay<'_>, account: &AccountId) -> Share {
         self.settled(
             state.get(&SHARES, &account.prefix()),
@@ -106,7 +113,8 @@ impl Share {
     }
 }
 
-/// Settles the shares of `from` and `to`, and updates the number of earning units.
+/// Credits `from` and `to` with the income that their current balances have earned, and updates the
+/// total amount of the asset that earns income.
 ///
 /// Must be called just before `units` of an asset move between the accounts. An issue has no
 /// `from`, and a burn no `to`. If the move then fails, the caller must discard the changes.
@@ -142,7 +150,8 @@ pub(crate) fn before_move(
     state.put(&STREAM, &(), &stream);
 }
 
-/// Lists a module's account as idle if `asset` earns income.
+/// Stops a module's account from earning income, by adding it to `Stream::idle`. Does nothing
+/// unless `asset` is the asset whose holders earn income.
 pub(crate) fn exclude(state: &mut Overlay<'_>, now: Time, account: &AccountId, asset: AssetId) {
     let is_earning = state
         .get(&STREAM, &())

@@ -1,4 +1,6 @@
-//! Allowances, with which accounts without a permit use a restricted chain from protocol 4 on.
+//! Allowances: quotas of free use. On a restricted chain, adding state without a fee needs a
+//! permit. From protocol 4 on, an account without a permit can spend units of its allowance
+//! instead.
 //!
 //! A transaction uses one unit for each state key that it adds, and one for each [`WORK_UNIT`] of work. An account that
 //! is in the state has the full [`ALLOWANCE`] until it has an entry here. A transaction with a fee or a permit, or a free
@@ -19,18 +21,19 @@ use crate::protocol::ModuleParameter;
 use crate::state::Overlay;
 use crate::table::Table;
 
-/// The amount of work that costs one allowance unit, or the fee of a plain transfer. Less work than
-/// this costs nothing extra.
+/// The step in which work, the metered cost of execution, is billed. Each full step costs one
+/// allowance unit, or the fee of a plain transfer. A partial step is free.
 pub const WORK_UNIT: u64 = 32 << 10;
 /// Number of [`Exemption::Daily`] transactions that an account can send once its allowance is used up. It regains one
 /// each day.
 pub const MAX_EXEMPTIONS: u8 = 16;
 /// The maximum cost, in allowance units, of a transaction that uses a daily exemption.
 pub(crate) const EXEMPT_UNITS: u64 = 16;
-/// The maximum number of units that a transaction without a permit passes on to one account.
+/// The maximum number of allowance units that a payer without a permit gives to each account that
+/// its transaction creates or appoints to a role.
 const MAX_SHARE: u64 = 32;
 
-/// The parameter that sets a full allowance.
+/// The parameter that sets how many units an account's allowance has when it is full.
 pub const ALLOWANCE: ModuleParameter = ModuleParameter {
     name: "ledger.allowance",
     about: "State keys that an account without a permit may add after each award or appointment",
@@ -46,7 +49,8 @@ const ALLOWANCES: Table<[u8; 16], Allowance> = Table::new(0, "allowances");
 pub enum Exemption {
     /// The action always needs an allowance.
     Never,
-    /// The action claims, cashes out or protects what the sender owns. See [`MAX_EXEMPTIONS`].
+    /// The action may run a limited number of times without an allowance; see [`MAX_EXEMPTIONS`].
+    /// This is for actions that claim, cash out or protect what the sender owns.
     Daily,
     /// The action needs no allowance, because its module bounds how often it can succeed.
     Always,
@@ -112,8 +116,11 @@ impl Allowance {
         state.put(&ALLOWANCES, &account.prefix(), &self);
     }
 
-    /// Passes units on to the accounts that the current transaction adds to the state or appoints. A new account gets an
-    /// entry even if nothing is left, because it would otherwise have a full allowance.
+    /// Gives part of this allowance to each account that the current transaction adds to the state
+    /// or appoints to a role, unless that account already has an allowance.
+    ///
+    /// A new account gets a table entry even if it receives zero units, because an account without
+    /// an entry counts as having a full allowance.
     pub(crate) fn share(&mut self, state: &mut Overlay<'_>, appointed: &[AccountId]) {
         let newcomers = state.new_accounts();
         for account in newcomers.iter().chain(appointed) {

@@ -16,8 +16,9 @@ use crate::runtime::Runtime;
 use crate::state::Overlay;
 use crate::transaction::Unsigned;
 
-/// Result code: the fee, including the state keys that the body adds, exceeds `max_fee` or the balance that
-/// the body leaves the payer.
+/// The result code of a transaction that cannot pay its full fee, which includes the charge for the
+/// state keys that it adds. The fee exceeds either `max_fee` or the balance that the payer has left
+/// after the action.
 pub const FEE_TOO_LOW: u16 = 1;
 
 /// Returns whether a transaction needs a permit that its payer lacks: the chain is restricted, the
@@ -31,14 +32,15 @@ pub(crate) fn lacks_permit(
     rules.is_restricted && fee == 0 && *payer != council() && state.get(&PERMITS, payer).is_none()
 }
 
-/// The weight of a proof that costs one unit of an allowance.
+/// Converts the cost of verifying a proof, as `Runtime::proof_weight` reports it, into allowance
+/// units: this much weight costs one unit.
 const WEIGHT_PER_UNIT: u32 = 8;
 
 /// The fee schedule that applies to a transaction, and its minimum fee.
 #[derive(Clone, Copy)]
 pub(crate) struct TransactionPrice {
     pub(crate) rule: FeeRule,
-    /// The fee for using the nonce alone.
+    /// The fee that is due even if the action fails, and the transaction only consumes its nonce.
     pub(crate) min_fee: u64,
 }
 
@@ -128,7 +130,8 @@ impl<'a> TransactionBill<'a> {
             .allowance
             .is_some_and(|own| own.left > 0 || self.payer == self.unsigned.sender);
 
-        // An allowance pays for a proof, but not for an asset or a record.
+        // An action that needs a permit because it carries a proof may use the allowance instead.
+        // An action that creates an asset or a record may not.
         let pays_proof = self.proof_units > 0
             && self
                 .allowance
@@ -156,8 +159,8 @@ impl<'a> TransactionBill<'a> {
         allowance.after_charge(units, exemption, self.now)
     }
 
-    /// Returns the most work that the payer can pay for. Where only new state keys have a fee, work has no price, so the
-    /// allowance limits it.
+    /// Returns the most work (metered execution cost) that the payer can pay for. On a chain that
+    /// charges fees only for new state keys, work is free, so the payer's allowance sets the limit.
     pub(crate) fn max_work(&self) -> u64 {
         let limited = self.allowance.filter(|own| {
             self.allowance_after(*own, TRANSACTION_WORK / WORK_UNIT)
@@ -209,8 +212,8 @@ impl<'a> TransactionBill<'a> {
         outcome: ModuleOutcome,
         bytes: usize,
     ) -> Result<(u64, Vec<Event>), u16> {
-        // Running out of work below the protocol's limit means that the payer could not afford
-        // more.
+        // If the action ran out of work before reaching `TRANSACTION_WORK`, its limit was what the
+        // payer could afford. Report the lack of allowance or funds as the cause.
         let events = outcome.result.map_err(|code| match self.allowance {
             _ if code != Fault::OutOfWork as u16 || outcome.work == TRANSACTION_WORK => code,
             Some(_) => Fault::NoAllowance as u16,

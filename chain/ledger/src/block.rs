@@ -150,7 +150,8 @@ pub enum Skipped {
     /// The chain is restricted, and the transaction would add an account, asset or record for free.
     #[error("{}", Fault::NotPermitted)]
     NotPermitted,
-    /// The block had used up its work. The transaction can execute in a later block.
+    /// Earlier transactions had used up the block's execution budget. The transaction can execute
+    /// in a later block.
     #[error("the block had no work left")]
     BlockFull,
     /// The sender or the fee payer is suspended.

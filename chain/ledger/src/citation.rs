@@ -13,9 +13,10 @@ pub trait Citation {
     fn digest(&self) -> [u8; 32];
 }
 
-/// A record in which an account may have cited a file.
+/// A ledger record that may contain an account's reference to a file in the store.
 pub trait Citing {
-    /// Returns the account and its citation.
+    /// Returns the account that made the reference and the file that it refers to, if the record
+    /// has a reference.
     fn citation(&self) -> Option<(AccountId, &(dyn Citation + Sync))>;
 }
 

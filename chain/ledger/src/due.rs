@@ -22,7 +22,8 @@ use crate::{keys, protocol};
 
 /// Maximum number of scheduled actions that one block runs. The rest are deferred to the following blocks.
 pub const DUE_AT_ONCE: usize = 256;
-/// The latest time in the table, about the year 10,000. It keeps the table's keys in a narrow range.
+/// The cap on the time in a schedule key, about the year 10,000. Later times are clamped to it,
+/// which keeps the table's keys in a narrow range.
 const LATEST_MS: u64 = 1 << 48;
 
 /// Scheduled actions by time and serial number.
@@ -168,8 +169,9 @@ fn position(at: u64, number: u64) -> Position {
     Position(u128::from(at.min(LATEST_MS)) << 64 | u128::from(number))
 }
 
-/// Returns the position of a named action. The name's hash replaces the serial number, with the top
-/// bit set so that the two cannot collide.
+/// Returns the schedule key of an action that is identified by a name. An ordinary key is a time
+/// and a serial number. Here the name's hash replaces the serial number, with its top bit set so
+/// that it cannot equal a real serial number.
 pub(crate) fn named_position(module: u16, at: Time, name: &impl Encode) -> Position {
     let hash = keys::hash_entry(&encode(&(module, name)));
     position(
@@ -183,7 +185,8 @@ impl ScheduleCursor {
         Self { priority, from: 0 }
     }
 
-    /// Returns the next action, with its position if it is in the table.
+    /// Returns the earliest scheduled action without removing it, and its position in the schedule
+    /// table. The position is `None` for an action from protocol 1's heap.
     fn peek(&self, state: &Overlay<'_>) -> Option<(Option<Position>, DueAction)> {
         let is_user = self.priority == Priority::User;
         let heap_head = is_user
@@ -230,8 +233,9 @@ impl ScheduleCursor {
         Some((in_table, first))
     }
 
-    /// Moves the cursor back if the action that has just run scheduled an action before it. Must be
-    /// called before the action's changes are kept.
+    /// Moves the cursor back if the action that has just run scheduled a new action at a position
+    /// that the cursor has already passed. Must be called before that action's changes are
+    /// committed.
     pub(crate) fn rewind(&mut self, state: &Overlay<'_>) {
         self.from = state
             .first_written(&self.priority.table())

@@ -43,12 +43,13 @@ use crate::{DAY_MS, accrual, supply};
 /// Number of free system transactions per day for each validator and for the council.
 pub const FREE_ACTS: u32 = 64;
 
-/// Number of additional free transactions per day in the module `gov`. The quota covers roll calls
-/// at their highest frequency and leaves room for votes. It is separate, so that roll calls cannot
-/// use up [`FREE_ACTS`].
+/// Number of additional free transactions that a validator or the council may send to the `gov`
+/// module each day. It is enough to answer roll calls (checks that validators are online) at their
+/// highest frequency, and still vote. The quota is separate so that roll calls cannot use up
+/// [`FREE_ACTS`].
 pub const FREE_GOV_ACTS: u32 = 9000;
-/// Largest payload that counts towards [`FREE_GOV_ACTS`]. A roll call answer that names every
-/// candidate fits.
+/// The largest `gov` payload, in bytes, that may use the [`FREE_GOV_ACTS`] quota. It is large
+/// enough for a roll call answer that lists every validator candidate.
 const MAX_GOV_BYTES: usize = 4096;
 
 /// The day of each account's last free transaction in the module `gov`, and its count on that day.
@@ -216,7 +217,7 @@ struct BlockExecution<'a> {
     runtime: &'a dyn Runtime,
     block: &'a Block,
     rules: BlockRules,
-    /// The work done so far.
+    /// The execution cost that the block has used so far, which counts against `BLOCK_WORK`.
     work: u64,
     proofs: BlockProofs,
     /// The human-readable cause if the last transaction failed or was skipped.
@@ -329,7 +330,8 @@ impl BlockExecution<'_> {
         }
         sender.advance_nonce(unsigned.lane);
 
-        // Free system transactions always fit, so that full blocks cannot keep the council out.
+        // Free system transactions are exempt from the block's work limit, so that nobody can lock
+        // out the council by filling every block.
         let weight = weight_of((runtime, self.rules.protocol), &unsigned.body);
         if self.work >= BLOCK_WORK && free_counter.is_none() || !self.proofs.has_room(weight) {
             return Err(Skipped::BlockFull);

@@ -11,7 +11,8 @@ pub enum Fault {
     /// The module wrote another module's table, or used an account or a power that is not its own.
     #[error("the module may not use this account, table or operation")]
     Forbidden = 3,
-    /// The id lies in the key range of a table.
+    /// The id cannot be an account, because its state keys would fall into the range of a module's
+    /// table.
     #[error("the id is reserved, and cannot be an account")]
     ReservedAccount = 4,
     /// The paying account is frozen for this asset.
@@ -20,7 +21,7 @@ pub enum Fault {
     /// The supply would exceed the asset's cap.
     #[error("the supply would exceed the asset's cap")]
     AboveCap = 6,
-    /// The transaction would grow the state of a restricted chain for free.
+    /// The transaction would add state without a fee or a permit, which a restricted chain forbids.
     #[error(
         "on this chain, a new account needs an allowance; assets and records need a fee, a permitted sponsor, or the \
          council's permission (`wmall chain council permit`)"

@@ -32,8 +32,9 @@ impl FeeRule {
         per_leaf: 0,
     };
 
-    /// Returns the schedule for a transaction whose proof has this [weight](crate::Runtime::proof_weight). Each unit
-    /// costs as much as a plain transfer of 256 bytes.
+    /// Returns the fee schedule for a transaction whose zero-knowledge proof has this
+    /// [weight](crate::Runtime::proof_weight). Each unit of weight raises the base fee by the fee
+    /// of a plain transfer of 256 bytes.
     #[must_use]
     pub fn with_proof(self, weight: u32) -> Self {
         Self {
@@ -55,7 +56,8 @@ impl FeeRule {
         u64::try_from(sum).unwrap_or(u64::MAX)
     }
 
-    /// Returns the fee of a plain transfer, in which proofs and work are priced.
+    /// Returns the fee of a 256-byte transaction that adds no state. The fees for proofs and for
+    /// execution work are multiples of this amount.
     pub(crate) fn plain_transfer_fee(&self) -> u64 {
         self.fee(256, 0)
     }

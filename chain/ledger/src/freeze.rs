@@ -22,7 +22,8 @@ pub const SUSPENDED: Table<(), Vec<AccountId>> = Table::new(0, "suspended");
 #[doc(hidden)]
 pub const FREEZES: Table<AccountId, Freeze> = Table::new(0, "freezes");
 
-/// The assets that are claims on a frozen account.
+/// The assets that cannot move because the account that must honour them is frozen, such as the
+/// loyalty points of a frozen merchant.
 pub(crate) const FROZEN_CLAIMS: Table<AssetId, ()> = Table::new(0, "frozen-claims");
 
 /// The details of a freeze. Internal and unstable.

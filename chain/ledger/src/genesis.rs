@@ -195,7 +195,8 @@ impl Genesis {
         }
     }
 
-    /// Returns the format version of a genesis for a protocol version from 2 on.
+    /// Returns the genesis format version that a chain needs to start with `protocol`, which must
+    /// be at least 2.
     pub fn version_for(protocol: u16) -> u8 {
         u8::try_from(protocol).map_or(u8::MAX, |protocol| protocol.saturating_add(2))
     }

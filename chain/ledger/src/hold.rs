@@ -42,7 +42,7 @@ pub struct Hold {
     pub(crate) expiry: u128,
 }
 
-/// Returns the account that has the units of all open holds.
+/// Returns the escrow account in which the ledger keeps the funds of all open holds.
 pub fn held() -> AccountId {
     pot(0, HOLDS_ACCOUNT)
 }

@@ -54,7 +54,8 @@ pub(crate) fn range_of(id: &AccountId) -> (Key, Key) {
 
 /// Bytes 8 to 15 of every key of a [`Table`](crate::Table). No account may have them in its id.
 const TABLE_MARK: &[u8] = b"wm-table";
-/// The tables of protocol 1, whose keys have no mark.
+/// The module number and name of each table of protocol 1. Their keys do not contain `TABLE_MARK`,
+/// so `is_reserved` needs this list to recognise them.
 const UNMARKED_TABLES: [(u16, &str); 12] = [
     (0, "addresses"),
     (0, "asset-count"),

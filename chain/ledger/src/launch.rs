@@ -19,7 +19,8 @@ use crate::state::{Overlay, State, Writes};
 pub struct FirstUpgrade(pub u16);
 
 impl FirstUpgrade {
-    /// The protocol of every genesis that has a first upgrade.
+    /// The protocol version that a genesis states when it requests an upgrade before its first
+    /// block.
     pub const FROM: u16 = 3;
     const PREFIX: &str = "protocol-";
 
@@ -111,8 +112,9 @@ impl<'a> Launch<'a> {
         Ok(())
     }
 
-    /// Runs one step of a module, with the work limit of a transaction. The module acts for all accounts. It must
-    /// not move funds, because the genesis has no receipts from which a statement could be built.
+    /// Runs `step` as `module`, to add that module's initial state. The step has the work limit of
+    /// a transaction, and the authority of every account. It must not move funds: account
+    /// statements are built from receipts, and the genesis has none.
     ///
     /// # Errors
     ///

@@ -10,20 +10,23 @@ use crate::keys::{self, Key};
 use crate::state::Overlay;
 use crate::table::{Position, Table};
 
-/// The marked accounts, by [`AccountId::prefix`].
+/// The accounts that belong to a module and have no signing key, by [`AccountId::prefix`], with the
+/// payments that each accepts.
 const MODULE_ACCOUNTS: Table<Position, Intake> = Table::new(0, "module-accounts");
 
 /// Which payments a module's account accepts. Internal and unstable.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum Intake {
-    /// Any payment, because a decision or a contract can pay out the whole balance.
+    /// The account accepts any payment, because a governance decision or a contract can pay out its
+    /// whole balance.
     Open,
     /// Only payments that a module records, because any other funds could never be paid out.
     Booked,
 }
 
-/// Returns the key of an account's mark without hashing, because every transfer reads it.
+/// Returns the state key of an account's entry in `MODULE_ACCOUNTS`. Every transfer reads that
+/// entry, so the table's hashed prefix is computed only once.
 pub(crate) fn mark_key(account: &AccountId) -> Key {
     static TABLE: LazyLock<Key> = LazyLock::new(|| MODULE_ACCOUNTS.key(&Position(0)));
     keys::join(&*TABLE, &account.prefix())

@@ -54,8 +54,8 @@ impl PageId {
         depth: 0,
     };
 
-    /// Returns the length of the page's key prefix in nibbles. There are few shallow pages, and every read
-    /// passes through them.
+    /// Returns the length of the page's key prefix in nibbles. Pages of low depth are worth
+    /// caching: there are few of them, and every read passes through them.
     pub fn depth(&self) -> u8 {
         self.depth
     }

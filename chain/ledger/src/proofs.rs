@@ -18,7 +18,8 @@ pub const BLOCK_PROOF_WEIGHT: u32 = 8192;
 /// A function like [`Runtime::verify_proofs`].
 pub type VerifyProofs<'a> = &'a dyn Fn(&[&Unsigned]) -> Vec<bool>;
 
-/// Returns the weight of a body's proof under a protocol version.
+/// Returns the cost of verifying the zero-knowledge proof in `body`. It is 0 if there is no proof,
+/// or if the body's module does not exist yet under `protocol`.
 pub(crate) fn weight_of((runtime, protocol): (&dyn Runtime, u16), body: &Body) -> u32 {
     Some(runtime.proof_weight(body))
         .filter(|weight| *weight > 0 && runtime.since(body.module) <= protocol)
@@ -27,7 +28,8 @@ pub(crate) fn weight_of((runtime, protocol): (&dyn Runtime, u16), body: &Body) -
 
 /// The proofs of the block that is being executed.
 pub(crate) struct BlockProofs {
-    /// `None` in a simulation, which assumes that a proof is valid.
+    /// Whether the proof of each batch-verified transaction is valid. `None` in a simulation, which
+    /// assumes that every proof is valid.
     results: Option<BTreeMap<TransactionId, bool>>,
     admitted_weight: u32,
 }

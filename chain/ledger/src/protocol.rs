@@ -13,8 +13,12 @@ use crate::table::Table;
 /// The newest protocol version that this release can execute.
 pub const NEWEST_PROTOCOL: u16 = 5;
 
-/// Returns whether a block has a checkpoint even between two multiples of `checkpoint_interval`. From protocol 4 on, an
-/// empty block has one, and so does a small block that follows a pause. A busy chain thus computes few more state roots.
+/// Returns whether a block gets a checkpoint even though its height is not a multiple of
+/// `checkpoint_interval`.
+///
+/// From protocol 4 on, this applies to an empty block, and to a block of at most 64 transactions
+/// that comes at least 50 ms after its parent. A busy chain rarely has such blocks, so it computes
+/// few additional state roots.
 pub fn has_extra_checkpoint(protocol: u16, transactions: usize, since_parent_ms: u64) -> bool {
     Rule::ExtraCheckpoints.is_active(protocol)
         && (transactions == 0 || transactions <= 64 && since_parent_ms >= 50)
@@ -31,7 +35,8 @@ pub(crate) const NEXT_MODULE_PARAMETERS: Table<(), ParameterValues> =
 /// The accounts that may grow the state of a restricted chain for free, and sponsor others.
 pub const PERMITS: Table<AccountId, ()> = Table::new(0, "permits");
 
-/// The protocol of the state before an upgrade, until the modules' migrations are scheduled.
+/// The protocol version that was in force before the last upgrade. The entry is removed once the
+/// modules' migrations have been scheduled.
 pub(crate) const UPGRADED_FROM: Table<(), u16> = Table::new(0, "upgraded-from");
 /// The ids of the chains that this one succeeds, oldest first. Only successors of protocol 4 or later add to it.
 pub const PREDECESSORS: Table<(), Vec<[u8; 32]>> = Table::new(0, "predecessors");
@@ -52,7 +57,8 @@ pub struct ModuleParameter {
     pub since: u16,
 }
 
-/// The parameter that limits free growth of the state.
+/// The parameter that makes a chain restricted: adding accounts, assets or records then needs a fee
+/// or a permit.
 pub const RESTRICTED: ModuleParameter = ModuleParameter {
     name: "ledger.restricted",
     about: "1 if adding accounts, assets and records needs a fee, a permitted sponsor or a permit",

@@ -22,7 +22,7 @@ fn with_bit(key: &Key, at: usize) -> Key {
 }
 
 impl KeyRange {
-    /// Returns the range of `depth` bits that contains `key`.
+    /// Returns the range of all keys that share their first `depth` bits with `key`.
     pub fn around(key: &Key, depth: u16) -> Self {
         let mut first = *key;
         for (at, byte) in first.iter_mut().enumerate() {

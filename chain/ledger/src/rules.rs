@@ -30,7 +30,8 @@ rules! {
     StoredProtocol,
     /// A module changes only its own tables and accounts.
     Confinement,
-    /// Each step of a module costs work.
+    /// Each operation of a module is charged against a limit on work, the ledger's measure of
+    /// execution cost.
     Metering,
     /// Receipts list each change of a balance, also for fees and scheduled actions.
     LedgerEvents,
@@ -44,23 +45,24 @@ rules! {
     [since 3]
     /// Fees are income, which accrues to the holders of WMALL.
     Dividends,
-    /// A hold can stay open after a capture.
+    /// Part of a hold's reserved funds can be paid to the payee while the rest stays reserved.
     PartialCaptures,
-    /// The council can hand its powers over.
+    /// The council can hand its powers over to the members' association.
     Association,
-    /// A statement has lines for a shop's orders.
+    /// A merchant's settlement statement has lines for the orders of its shop.
     SalesLines,
 
     [since 4]
     /// An upgrade runs the modules' migrations.
     Migrations,
-    /// A successor stores the ids of its predecessors.
+    /// A chain that continues an earlier chain stores the ids of all chains before it.
     Predecessors,
     /// Empty blocks, and small blocks after a pause, have a checkpoint.
     ExtraCheckpoints,
-    /// A decision can change single parameters of the chain.
+    /// A governance decision can change individual chain parameters by name, instead of replacing
+    /// them all.
     NamedChainParameters,
-    /// Work costs a fee.
+    /// A transaction's fee includes a charge for its execution cost, which is measured in work.
     PricedWork,
     /// Accounts without a permit have an allowance on a restricted chain.
     Allowances,
@@ -74,33 +76,38 @@ rules! {
     Suspensions,
     /// Modules stop using a retired key, and an issuer can register another.
     KeyReplacement,
-    /// Posting a rate needs the right `rates`.
+    /// A merchant's staff need the permission `rates` to post an exchange rate.
     RatesRight,
-    /// A deposit covers its merchant's outstanding points.
+    /// A merchant's deposit serves as collateral for the loyalty points that it has in circulation.
     Cover,
-    /// Awards can wait for the end of a return period.
+    /// Points awarded for a purchase can stay pending until the period for returning the goods has
+    /// ended.
     PendingAwards,
-    /// Member numbers can move to a new secret.
+    /// A merchant can replace the secret with which it hashes its customers' member numbers.
     MemberSecretRotation,
     /// Only the reserve burns POINT.
     BackedPoint,
-    /// A mistaken attestation can be lowered.
+    /// A gateway's attestation of a deposit can be lowered if its amount was wrong.
     AttestationCorrections,
     /// Only an active gateway pays withdrawals, and the state lists them.
     PayoutRecords,
-    /// The basket's points of a merchant in default can be sold.
+    /// If a merchant defaults, its loyalty points in the basket of assets that backs POINT can be
+    /// sold.
     Liquidations,
     /// WMALL in a module's account earns no dividends.
     IdleModuleAccounts,
-    /// A better order displaces the worst of a full book, whatever their sizes.
+    /// When one side of an order book is full, a better-ranked order evicts the lowest-ranked
+    /// order, whatever their sizes.
     EvictOrdersOfAnySize,
-    /// In an auction, the side with unmatched units competes for the trade, and so sets the price.
+    /// If an auction leaves buyers or sellers with unmatched units, that side competes for the
+    /// trade, so its limits set the clearing price.
     SurplusSetsPrice,
-    /// The treasury follows the mean price of the last day.
+    /// The treasury's price for WMALL follows the mean market price of the last day.
     ReferencePrice,
-    /// The buyback bids only while the treasury has an offer.
+    /// The buyback places bids for WMALL only while the treasury is offering WMALL for sale.
     BuybackNeedsOffer,
-    /// Invitations bind referrers, and fees earn rewards and monthly statements.
+    /// An invitation records who referred an account. Paying fees earns rewards, and there are
+    /// monthly statements.
     Growth,
     /// Only active members propose and elect, and only they count for a quorum.
     ActiveElectorate,
@@ -110,9 +117,9 @@ rules! {
     ByElections,
     /// A member can move its seat to another key.
     SeatKeyReplacement,
-    /// Each unlock has its own date.
+    /// Each request to unlock stake has its own release date.
     SeparateUnlocks,
-    /// A measure that only stops something applies without a delay.
+    /// A governance decision that only stops an activity takes effect without the usual delay.
     ProtectiveMeasures,
     /// A contract can count a vote.
     ScriptedPolls,
@@ -120,7 +127,8 @@ rules! {
     ShopPolicies,
     /// Shops have customer lists, and the parties have credit ratings.
     Customers,
-    /// Changes of the stock are recorded, and a count can find reserved units missing.
+    /// Changes to a shop's stock are recorded. A stock count may report fewer units than open
+    /// orders have reserved.
     StockRecords,
     /// A shop can refund an order in any open state.
     RefundsWithoutReturn,
@@ -134,11 +142,12 @@ rules! {
     DataProviders,
     /// A bridge can be paused, bound to an asset, and pointed at a successor.
     BridgeLinks,
-    /// A certificate for a known account needs no signature.
+    /// Registering a certificate for an account that is already known needs no signature.
     PlainCertificates,
 
     [since 5]
-    /// A freeze is independent of membership and keys, covers a merchant's points, and postpones timers.
+    /// An account's freeze does not end with a change of its membership or keys. The freeze also
+    /// stops a merchant's points from moving, and postpones the scheduled actions that it blocks.
     Freezes,
     /// The state records when a key was retired, and when staff were removed.
     KeyHistory,
@@ -155,6 +164,7 @@ rules! {
     ContractPayments,
     /// A vote keeps the parameters with which it was opened.
     FixedVoteRules,
-    /// A card moves at most once for each member secret, so that two member numbers cannot claim it.
+    /// A loyalty card can be moved to a new hashed id only once for each of the merchant's member
+    /// secrets, so that two member numbers cannot both claim the card.
     OneMovePerSecret,
 }

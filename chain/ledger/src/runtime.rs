@@ -77,8 +77,9 @@ pub trait Runtime {
         &[RESTRICTED]
     }
 
-    /// Whether an action exists under a protocol version. An action of a later version gets no
-    /// exemption, which matches an older release that cannot decode it.
+    /// Whether an action exists under a protocol version. An action of a later version is never
+    /// exempt from needing an allowance. An older release cannot decode that action, and both
+    /// releases must reach the same result.
     fn knows(&self, _body: &Body, _protocol: u16) -> bool {
         true
     }

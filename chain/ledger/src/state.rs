@@ -91,8 +91,9 @@ impl State for WithWrites<'_> {
     ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         let mut found = Vec::new();
         let mut next = Some(*keys.start());
-        // Buffered deletions can hide a whole page, so the page size doubles in each round. The
-        // cost then depends only on the deletions before the last entry returned.
+        // Buffered deletions may remove every entry of a page read from the underlying state.
+        // Double the page size in each round, so that the cost depends only on how many deletions
+        // precede the last entry returned.
         let mut size = max;
         while let Some(first) = next.filter(|first| first <= keys.end() && found.len() < max) {
             let page = self.0.entries(first..=*keys.end(), size)?;
@@ -211,7 +212,8 @@ impl<'a> Overlay<'a> {
             for (key, value) in &page {
                 let position = key.last_chunk().copied().map_or(0, u128::from_be_bytes);
                 next = position.checked_add(1).filter(|_| page.len() == wanted);
-                // Under protocol 1, a transfer could put a holding into the range of a future table.
+                // Skip account balances. Protocol 1 allowed transfers to any id, including ids
+                // whose keys lie in the range that this table uses.
                 if Holding::stored_at(key, value).is_none() {
                     let value = decode(value)
                         .map_err(|error| self.record_error(StateError(error.to_string())));

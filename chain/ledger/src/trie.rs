@@ -61,8 +61,9 @@ pub(crate) fn bit(key: &Key, at: usize) -> bool {
 
 /// Proves an account's entries against the state root, and that none was omitted or forged.
 ///
-/// It holds all leaves under one tree node, and the siblings on the path from that node to the root. For a
-/// whole account, that node covers all its keys and lies just deep enough to exclude other accounts.
+/// The proof holds all leaves under one tree node, and the siblings on the path from that node to
+/// the root. In a proof of a whole account, that node is the highest one that has the account's
+/// keys below it and no other account's.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AccountProof {
     /// Sibling nodes along the path, from the root down.

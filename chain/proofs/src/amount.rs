@@ -1,7 +1,8 @@
 //! Pedersen commitments to amounts, and aggregated Bulletproofs+ range proofs that each amount fits
 //! in 64 bits.
 //!
-//! The group's order has 253 bits, so a sum of a few such amounts cannot wrap.
+//! The order of the Ristretto group has 253 bits, so a sum of a few 64-bit amounts cannot wrap
+//! around.
 
 use std::sync::OnceLock;
 
@@ -94,7 +95,9 @@ pub fn offset(inputs: &[Opening], outputs: &[Opening]) -> [u8; 32] {
     (sum(inputs) - sum(outputs)).to_bytes()
 }
 
-/// Whether the inputs and a public amount add up to the outputs and another public amount.
+/// Whether the inputs and the outputs have the same total. Each side is a list of commitments to
+/// hidden amounts, plus one public amount. `offset` is the difference between the two sides'
+/// blinding factors.
 pub fn balances(
     inputs: (&[Commitment], u64),
     outputs: (&[Commitment], u64),

@@ -146,7 +146,8 @@ pub struct Credential {
 
 /// Returns the length of a proof that hides `hidden` of the signed messages.
 pub fn proof_length(hidden: usize) -> usize {
-    // Four scalars are fixed, and two more hide the holder's secret and its blinding factor.
+    // A proof has three points, and one scalar for each hidden message. Of its six other scalars,
+    // four are in every BBS proof, and two hide the holder's secret and its blinding factor.
     3 * POINT_BYTES + (hidden.min(MAX_MESSAGES) + 6) * SCALAR_BYTES
 }
 

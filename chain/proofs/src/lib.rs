@@ -17,7 +17,8 @@
 pub mod amount;
 pub mod credential;
 
-/// The hash of a transaction without its proof. A proof is valid for one binding only.
+/// The hash of a transaction without its proof. A proof is tied to this hash, so that it cannot be
+/// reused in another transaction.
 pub type Binding = [u8; 32];
 
 /// Why a proof or a credential could not be made.

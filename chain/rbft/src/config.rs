@@ -36,15 +36,16 @@ pub enum ConfigError {
 pub struct Config {
     /// Number of blocks between checkpoints (K in PBFT). A chain parameter.
     pub checkpoint_interval: u64,
-    /// Maximum number of blocks that may be proposed beyond the agreed archived height. A chain parameter.
+    /// Maximum number of blocks that may be proposed beyond the height that F + 1 validators report
+    /// as archived. A chain parameter.
     pub archive_bound: u64,
     /// Maximum number of batches in a proposal. A chain parameter.
     pub max_batches: usize,
     /// How far a new proposal's timestamp may be ahead of the local clock, in milliseconds.
     pub drift_ms: u64,
-    /// How long a stored batch may stay uncommitted before it is forwarded, and again before the replica asks
-    /// for a view change, in milliseconds. Doubles with each view that makes no progress, up to
-    /// `max_timeout_ms`.
+    /// How long a stored batch may stay uncommitted before the replica forwards it to its peers, in
+    /// milliseconds. If the same time passes again, the replica asks for a view change. The timeout
+    /// doubles with each view that makes no progress, up to `max_timeout_ms`.
     pub request_timeout_ms: u64,
     /// Upper limit of the doubling timeout, in milliseconds.
     pub max_timeout_ms: u64,
@@ -62,8 +63,9 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns how many reports of stored, uncommitted batches are kept per peer. This is more than a peer
-    /// usually holds.
+    /// Returns the maximum number of uncommitted batches that this replica remembers as stored by
+    /// any one peer. Peers announce their batches in `Stored` messages, and usually hold fewer than
+    /// this.
     pub fn reports_per_seat(&self) -> usize {
         self.batches_per_seat.saturating_mul(16)
     }

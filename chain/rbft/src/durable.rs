@@ -53,7 +53,8 @@ pub enum Record {
         base: Sequence,
         /// The checkpoint that ended the previous epoch, or `None` for the first epoch.
         ended: Option<Certificate>,
-        /// Whether this replica rejoins in this epoch. Part of the same record, so that a rejoin nonce cannot
+        /// Whether this replica, which had lost its vote log, resumes voting in this epoch. The
+        /// flag is persisted atomically with the start of the epoch, so that a rejoin nonce cannot
         /// be used twice.
         rejoins: bool,
     },
@@ -224,8 +225,9 @@ impl Durable {
         };
 
         let oldest = self.sets.iter().next().unwrap_or(&self.set);
-        // Last checkpoints of epochs whose validator sets were pruned. The record needs a set, and any will
-        // do.
+        // First record the final checkpoints of the epochs whose validator sets were pruned.
+        // `Record::Epoch` requires a validator set, so use the oldest remaining set as a
+        // placeholder.
         let pruned_epochs = self
             .ended
             .iter()

@@ -104,7 +104,9 @@ pub enum Message {
         /// 1)-th highest report counts.
         persisted: Sequence,
     },
-    /// Reports the sender's archived height when it has no checkpoint vote in this epoch to carry it.
+    /// Reports the height up to which the sender has seen the chain archived. A `Checkpoint`
+    /// message normally carries that height; this message is for a sender with no checkpoint vote
+    /// in this epoch.
     Archived {
         /// The sender's epoch. This lets a peer in an earlier epoch notice that it is lagging.
         epoch: Epoch,

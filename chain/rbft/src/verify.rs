@@ -225,8 +225,9 @@ impl Rules<'_> {
             ));
         }
 
-        // Without a checkpoint the epoch's base is unknown here. The state machine checks the window against
-        // its own base.
+        // Prepared proposals must lie within the window above the message's checkpoint. Without a
+        // checkpoint, the window starts where the epoch starts, which is unknown here; the state
+        // machine checks that case.
         let from = stable.map(|vote| vote.sequence);
         let mut last = from;
         let mut first = None;

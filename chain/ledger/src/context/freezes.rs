@@ -19,7 +19,7 @@ impl Context<'_, '_> {
     pub fn set_suspended(&mut self, account: &AccountId, is_suspended: bool) -> Result<(), Fault> {
         self.checked_step(|this| [MEMBERS_MODULE, RECOVERY_MODULE].contains(&this.module))?;
 
-        // Nobody could lift a suspension of the council.
+        // Never suspend the council's account, because nobody could lift that suspension.
         if self.is_suspended(account) != is_suspended && *account != crate::genesis::council() {
             let mut suspended = self.state.get(&SUSPENDED, &()).unwrap_or_default();
             suspended.retain(|other| other != account);

@@ -12,7 +12,8 @@ use crate::money::{self, MoneyError};
 use crate::rules::Rule;
 use crate::{accrual, keys};
 
-/// The module `reserve`, which corrects mistaken attestations.
+/// The number of the `reserve` module. It may take back units that it has issued, in order to
+/// correct a mistaken attestation.
 const RESERVE_MODULE: u16 = 10;
 
 impl Context<'_, '_> {
@@ -327,8 +328,8 @@ impl Context<'_, '_> {
         }
     }
 
-    /// Like [`Self::check_account`], but also accepts module accounts obtained through `pot` or
-    /// `payee`.
+    /// Checks that `id` may receive a payment. Like [`Self::check_account`], but also accepts the
+    /// module accounts that the running module has requested by calling `pot` or `payee`.
     pub(super) fn check_recipient(&self, id: &AccountId) -> Result<(), Fault> {
         if self.pots.contains(id) || self.payees.contains(id) {
             Ok(())
@@ -337,7 +338,8 @@ impl Context<'_, '_> {
         }
     }
 
-    /// Fails if an id lies in the key range of a table. Internal and unstable.
+    /// Fails if the account's state keys would fall into the range that is reserved for module
+    /// tables. Internal and unstable.
     #[doc(hidden)]
     pub fn check_not_reserved(&self, id: &AccountId) -> Result<(), Fault> {
         if self.is_active(Rule::ReservedAccounts) && keys::is_reserved(id) {

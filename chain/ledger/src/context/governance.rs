@@ -30,7 +30,7 @@ pub(crate) const GOV_MODULE: u16 = 16;
 pub(super) const RECOVERY_MODULE: u16 = 22;
 
 impl Context<'_, '_> {
-    /// Charges one step, and checks that the caller is a system module or `gov`. For any other
+    /// Charges `STEP_WORK`, and checks that the caller is a system module or `gov`. For any other
     /// module, the transaction fails and is rolled back, even if this error is ignored.
     fn require_governance(&mut self) -> Result<(), Fault> {
         self.checked_step(|this| SYSTEM_MODULES.contains(&this.module) || this.module == GOV_MODULE)
@@ -58,7 +58,8 @@ impl Context<'_, '_> {
         self.require_governance()
             .map_err(|fault| fault.to_string())?;
 
-        // From protocol 4, the chain's own parameters can be named too, so that two decisions do not undo each other.
+        // From protocol 4, `changes` may also name individual chain parameters. Apply them on top
+        // of any pending change, so that a second decision in an epoch does not undo the first.
         if self.is_active(Rule::NamedChainParameters) {
             let pending = self
                 .state
@@ -269,8 +270,9 @@ impl Context<'_, '_> {
         Ok(())
     }
 
-    /// Records the retirement time of each key of `account` that is not in `kept`: now, or the
-    /// start of the freeze if the account is locked out.
+    /// Records in `RETIRED_KEYS` when each key of `account` that is not in `kept` stopped being
+    /// valid. That time is now, unless the account is frozen and has no new key yet: then it is the
+    /// start of the freeze.
     fn retire_keys(&mut self, account: &Account, kept: &[PublicKey]) {
         if !self.is_active(Rule::KeyHistory) {
             return;

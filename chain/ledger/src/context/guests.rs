@@ -1,4 +1,5 @@
-//! The calls with which a module confines code that users have written.
+//! The calls with which a module runs user-written code, such as a contract, with limited authority
+//! and a limited execution budget.
 
 use std::mem::{replace, take};
 
@@ -47,7 +48,7 @@ impl Context<'_, '_> {
         (used <= limit).then_some((result, used))
     }
 
-    /// Returns the work that can still be charged.
+    /// Returns how much of the action's work budget, its limit on execution cost, is still unused.
     pub fn work_left(&self) -> u64 {
         self.max_work.saturating_sub(self.work.get())
     }

@@ -1,4 +1,5 @@
-//! The calls with which a module places and settles holds. They need protocol 2.
+//! The calls with which a module places and settles holds. A hold sets a payer's funds aside until
+//! they are paid to the payee or returned. These calls need protocol 2.
 
 use wmall_rbft::Time;
 

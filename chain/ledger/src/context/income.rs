@@ -84,8 +84,9 @@ impl Context<'_, '_> {
         Ok(units)
     }
 
-    /// Sets how many units in the module's idle account `pot` earn income for `owner`, replacing
-    /// the previous amount.
+    /// Records that `owner` has deposited `units` in the module's account `pot`, replacing the
+    /// previous amount. `pot` is idle, which means that it earns no income itself; `owner` earns
+    /// the income on the deposit.
     ///
     /// # Errors
     ///

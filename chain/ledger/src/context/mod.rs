@@ -33,26 +33,29 @@ use crate::table::{Position, Table, TableKey};
 use crate::transaction::{Body, Transaction};
 use crate::{keys, money};
 
-/// Maximum work of one transaction or scheduled action.
+/// The most work that one transaction or scheduled action may use. Work is the ledger's measure of
+/// execution cost, like gas.
 pub const TRANSACTION_WORK: u64 = 2 << 20;
-/// Work after which a block starts no further transaction. A byte of a receipt costs at least one unit, so this
-/// also bounds the size of a block's receipts.
+/// A block's execution budget. Once the block has used this much work, it starts no further
+/// transaction. A byte of a receipt costs at least one unit of work, so this also bounds the size
+/// of a block's receipts.
 pub const BLOCK_WORK: u64 = 14 << 20;
 /// The fixed work of a transaction itself. On top of the fixed charges, each byte of a value or an
 /// event costs one unit.
 const BASE_WORK: u64 = 256;
-/// The work of reading an entry.
+/// The execution cost of reading one state entry, in units of work.
 const READ_WORK: u64 = 64;
-/// The work of writing an entry.
+/// The execution cost of writing one state entry, in units of work.
 const WRITE_WORK: u64 = 128;
-/// The work of one step: moving funds, or changing the ledger's own tables.
+/// The execution cost of one ledger operation, such as moving funds or changing the ledger's own
+/// tables, in units of work.
 const STEP_WORK: u64 = 512;
 
 /// On whose authority a module runs.
 #[derive(Clone, Copy)]
 pub(crate) enum Authority<'a> {
     Transaction(&'a Transaction),
-    /// One account, without the signers of any transaction.
+    /// The module acts for this account only, and cannot act for the signers of any transaction.
     Account(AccountId),
     /// A scheduled action has no signers.
     Schedule,
@@ -71,7 +74,8 @@ pub struct Context<'a, 'b> {
     protocol: u16,
     authority: Authority<'a>,
     parameters: &'a [ModuleParameter],
-    /// `None` while a call is being served, and in the genesis.
+    /// Dispatches a request to another module. It is `None` where such calls are forbidden: in the
+    /// genesis, and while serving a call that may not nest.
     serve: Option<ServeFn<'a>>,
     /// Whether the module that serves the next call may call a third module.
     may_nest: bool,
@@ -230,7 +234,8 @@ impl Context<'_, '_> {
         self.reason.get_or_insert(reason);
     }
 
-    /// Records the error of a failed step as the reason. See [`Self::reject`].
+    /// If `step` failed, records its error as the failure reason that simulations report. Returns
+    /// `step` unchanged. See [`Self::reject`].
     fn record_reason<T, E: ToString>(&mut self, step: Result<T, E>) -> Result<T, E> {
         step.inspect_err(|error| self.reason = Some(error.to_string()))
     }
@@ -244,8 +249,8 @@ impl Context<'_, '_> {
         self.work.get() <= self.max_work
     }
 
-    /// Charges one step, and checks the module's permission with the predicate. Protocol 1 allows
-    /// everything.
+    /// Charges `STEP_WORK`, and fails with `Fault::Forbidden` unless `is_allowed` permits the
+    /// operation. Protocol 1 allows everything.
     fn checked_step(&mut self, is_allowed: impl FnOnce(&Self) -> bool) -> Result<(), Fault> {
         if !self.charge(STEP_WORK) {
             return Err(Fault::OutOfWork);
@@ -276,8 +281,9 @@ impl Context<'_, '_> {
         pot
     }
 
-    /// Returns an account of any module, and allows paying it. The caller must ensure that the
-    /// payment is booked. Internal and unstable.
+    /// Returns the account `name` of `module`, and allows the running module to pay into it. The
+    /// caller must ensure that the owning module records the payment, or the funds may never be
+    /// paid out. Internal and unstable.
     #[doc(hidden)]
     pub fn payee(&mut self, module: u16, name: &str) -> AccountId {
         let account = money::pot(module, name);

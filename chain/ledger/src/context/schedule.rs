@@ -80,7 +80,8 @@ impl Context<'_, '_> {
         )
     }
 
-    /// Resumes a page of the postponed actions, and schedules the next page for a later block.
+    /// Moves one batch of the actions that a freeze has postponed back into the schedule, starting
+    /// at position `from`. If more may remain, schedules the next batch for a later block.
     pub(super) fn resume_postponed(&mut self, from: u128) {
         self.charge(STEP_WORK.saturating_mul(due::DUE_AT_ONCE as u64 / 16));
         if let Some(next) = due::resume(self.state, from) {

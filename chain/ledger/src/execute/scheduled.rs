@@ -17,8 +17,9 @@ use crate::rules::Rule;
 use crate::state::Overlay;
 use crate::table::Position;
 
-/// From protocol 4 on, a block with transactions gives users' actions this much work, and more for each transaction. A
-/// backlog thus takes a bounded share of a busy chain.
+/// The base work budget for users' scheduled actions in a block that has transactions, from
+/// protocol 4 on. Each transaction adds `WORK_PER_TRANSACTION`. A backlog of scheduled actions thus
+/// takes only a bounded share of a busy chain's capacity.
 const MIN_WORK: u64 = 32 << 10;
 const WORK_PER_TRANSACTION: u64 = 512;
 
@@ -159,7 +160,9 @@ impl BlockExecution<'_> {
                 .record(state);
             }
         } else if self.rules.has_allowances() {
-            // The sender of a system action, such as an auction, has not chosen its payees.
+            // Decide whether the accounts that the action paid get their allowances refilled. For a
+            // system action, such as an auction, the sender's permit does not count, because the
+            // sender did not choose who is paid.
             let is_sponsored = match priority {
                 Priority::System => module == GOV_MODULE || due.sender == council(),
                 Priority::User => !lacks_permit(state, &self.rules, &due.sender, 0),

@@ -19,8 +19,8 @@ use crate::transaction::{Transaction, Unsigned};
 /// Returns why the next block would skip a transaction because of its signers, fee or permit, or `None` if it
 /// would not. The caller checks the nonce and the expiry, since only it knows the other pending transactions.
 ///
-/// A transaction that cannot pay for its [declared work](Runtime::declared_work) counts as skipped too. It would fail,
-/// after taking the room of others in a block.
+/// A transaction that cannot pay for its [declared work](Runtime::declared_work) is reported as
+/// skipped too. In a block it would only fail, and would take space from other transactions.
 ///
 /// # Errors
 ///

@@ -10,7 +10,8 @@ use super::page::{Leaf, Shortcut};
 use crate::keys::Key;
 use crate::trie::{Hasher, bit};
 
-/// A page caches a node if the keys under it share at least this many further bits.
+/// A page caches a node's hash if the keys under the node share at least this many bits beyond the
+/// node's depth. Recomputing the node would cost one hash for each shared bit.
 const LONG_PREFIX_BITS: usize = 16;
 /// A page also caches the nodes this many bits below its root, so that a change rehashes only a quarter of
 /// the page.
@@ -112,7 +113,8 @@ impl<'a> NodeBuilder<'a> {
         node
     }
 
-    /// Carries over the cached nodes inside an unchanged subtree.
+    /// Copies the cached hashes below an unchanged subtree from the old version of the page to the
+    /// new version.
     fn carry_over_shortcuts(&mut self, depth: usize, range: Range<usize>) {
         for known in self.known.iter().filter(|known| known.depth > depth) {
             let is_first = |at: &usize| {

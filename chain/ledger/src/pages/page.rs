@@ -35,8 +35,9 @@ impl ChildSummary {
 /// A key and its value, borrowed from the page.
 pub(super) type Leaf<'a> = (&'a Key, &'a [u8]);
 
-/// A node cached in a page. It covers a quarter of the page, or keys with a long common prefix, such as those
-/// of one account. Without the cache, each common bit would cost a hash.
+/// The hash of a subtree, cached in a page so that an update need not recompute it. The subtree
+/// holds either a quarter of the page's key range, or keys with a long common prefix, such as those
+/// of one account. Without the cache, each bit of that prefix would cost a hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Shortcut<'a> {
     /// Key of the first leaf under the node.

@@ -74,7 +74,8 @@ impl AnswerHandler<'_> {
             executed: self.execution.executed(),
         });
 
-        // A restarted replica has lost its peers' archived heights.
+        // Also report how far the chain is archived. The requester may have restarted, and then no
+        // longer knows what its peers had reported.
         self.answer(self.archive.report(self.member.epoch()));
     }
 

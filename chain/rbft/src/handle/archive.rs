@@ -1,4 +1,5 @@
-//! Tracks the archived height. No signature covers it, so each validator may report only its own.
+//! Tracks the height up to which each validator has seen the chain archived. These reports are not
+//! signed, so a validator may report only its own height, and cannot relay another's.
 
 use crate::durable::Record;
 use crate::ids::{Epoch, Sequence};
@@ -23,7 +24,8 @@ impl ArchiveHandler<'_> {
         is_raised
     }
 
-    /// Counts this replica's own archived height, which survives restarts, towards the agreed height.
+    /// Adds this replica's own archived height, which survives restarts, to the validators'
+    /// reports. The height that F + 1 of those reports reach is the agreed archived height.
     pub(crate) fn record_own_height(&mut self) {
         if let Some(seat) = self.member.seat() {
             self.archive

@@ -66,8 +66,9 @@ impl BatchHandler<'_> {
             OfferOutcome::Full | OfferOutcome::Known => return,
         }
 
-        // Reset the fetch fan-out. A lagging replica always lacks some batches, and would otherwise end up
-        // fetching each one from every peer that has it.
+        // A missing batch has arrived, so ask only one peer per batch in the next fetch. A lagging
+        // replica always lacks some batches, and would otherwise end up fetching each batch from
+        // every peer that has it.
         if self.is_wanted(&digest) {
             self.batches.reset_failed_fetch_rounds();
         }
@@ -109,8 +110,8 @@ impl BatchHandler<'_> {
         };
 
         if is_executed && !self.is_listed(&digest) && !self.may_repropose(&digest) {
-            // An executed batch counts against no quota, so any number of them could pile up until
-            // the chain advances.
+            // Drop the batch now. An executed batch counts against no peer's quota, so any number
+            // of them could otherwise pile up until the chain advances.
             self.batches.remove(&digest);
             self.member.push(Output::DropBatch(digest));
             return false;
@@ -157,9 +158,10 @@ impl BatchHandler<'_> {
     /// Forwards overdue batches to the peers that lack them, even during a view change, and moves their
     /// deadline to `next`.
     ///
-    /// Blames the primary instead if a batch was the oldest in its account at two timeouts in a row and a
-    /// quorum reports having it. Fewer reports could come from F faulty replicas and the one replica they
-    /// sent it to.
+    /// Returns `Overdue::PassedOver`, which blames the primary, if a batch was the oldest in its
+    /// sender's queue at two timeouts in a row and a quorum reports having it. That batch is not
+    /// forwarded. Less than a quorum proves nothing: the reports could come from F faulty replicas
+    /// and the one correct replica that they sent the batch to.
     pub(crate) fn forward_overdue(&mut self, next: Time) -> Overdue {
         let now = self.member.now();
         if !self.timers.forward.is_due(now) {
@@ -285,7 +287,8 @@ impl BatchHandler<'_> {
     /// Drops batches whose blocks are covered by the stable checkpoint, executed and archived.
     pub(crate) fn prune(&mut self) {
         let early = injected!(self.member, EarlyBatchDrop);
-        // A replica that cannot reach the archive relies on the agreed height.
+        // If this replica cannot reach the archive, its own archived height lags. It then relies on
+        // the height that F + 1 validators have reported.
         let archived = self.archive.own().max(self.archive.agreed());
         let up_to = if early {
             self.execution.dispatched()

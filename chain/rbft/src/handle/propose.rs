@@ -43,8 +43,9 @@ impl ProposeHandler<'_> {
         self.proposer
             .skip_to(self.executed.max(self.context.floor).next());
 
-        // Measure the pipeline by commits, not execution. Otherwise a pause in execution would delay batches,
-        // and the backups would blame the primary.
+        // Count a proposal as in flight only until it is committed, not until it is executed.
+        // Otherwise a pause in execution would delay new batches, and the backups would blame the
+        // primary.
         let done = self.handed_out.max(self.context.floor);
         while self.may_propose() && self.proposer.next() <= self.context.high {
             let sequence = self.proposer.next();
@@ -147,8 +148,9 @@ impl ProposeHandler<'_> {
         }
 
         let fresh = !self.log.has_proposal(proposal.sequence);
-        // Keep an existing proposal, such as one set by the `NewView`. A different one counts only as a
-        // conflicting vote.
+        // Never replace a proposal that the log already has for this sequence, such as one set by
+        // the `NewView`. If the primary sends a different proposal, only its vote is processed, as
+        // a conflicting vote.
         if fresh && proposal.time_ms <= self.member.now().plus(self.member.config().drift_ms).0 {
             self.add_proposal(vote.vote.digest, proposal);
         }

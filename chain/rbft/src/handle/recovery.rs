@@ -187,8 +187,9 @@ impl RecoveryHandler<'_> {
 
     /// Starts step 3 of recovery: requests a state transfer to the certified checkpoint.
     pub(crate) fn start_state_transfer(&mut self) {
-        // A diverged replica keeps its state for investigation. A replica that is starting up must first
-        // collect a quorum of responses, because leaving that step allows it to vote.
+        // Do not transfer state to a diverged replica, which keeps its state for investigation. Nor
+        // start during the startup steps of recovery: leaving them would let the replica vote
+        // before a quorum has told it how far the chain is.
         let may_fetch = !self.checkpoints.has_diverged() && !self.recovery.is_starting_up();
         let Some(certificate) = self.checkpoints.ahead().filter(|_| may_fetch).cloned() else {
             return;

@@ -136,8 +136,9 @@ impl ViewHandler<'_> {
         }
     }
 
-    /// Whether the message's checkpoint is in the current epoch or is its base, and all its prepared
-    /// proposals lie within the window above that checkpoint.
+    /// Whether a `ViewChange` is consistent with the current epoch. Its checkpoint must lie in this
+    /// epoch or be the last block before it, and all its prepared proposals must lie within the
+    /// window of sequences above that checkpoint.
     fn fits_epoch(&self, change: &ViewChange) -> bool {
         let base = self.member.durable().base;
         let stable = change
@@ -235,8 +236,9 @@ impl ViewHandler<'_> {
     /// Chooses a quorum of `ViewChange` messages (the set V) whose resulting proposals have all their batches
     /// stored locally. Returns `None` if too few messages remain.
     ///
-    /// Any quorum includes every committed proposal. A faulty replica may prove a prepared proposal whose
-    /// batches no correct replica has, and a view that started with it would stall.
+    /// The choice is safe, because every quorum of messages includes every committed proposal. The
+    /// choice is needed, because a faulty replica may prove a prepared proposal whose batches no
+    /// correct replica has, and a view that started with that proposal would stall.
     fn choose_view_changes(&self) -> Option<Vec<ViewChange>> {
         let view = self.member.view();
         let quorum = self.member.quorum();

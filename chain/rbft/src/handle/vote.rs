@@ -16,7 +16,8 @@ use crate::state::member::{Member, injected};
 use crate::state::view::CurrentView;
 use crate::vote::{SignedVote, VoteKind};
 
-/// Voting conditions that apply to all sequences.
+/// The parts of the replica's state that decide whether it may vote, and that are the same for
+/// every sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct VoteContext {
     pub(crate) epoch: Epoch,

@@ -142,7 +142,8 @@ impl Rbft {
         } else {
             self.member.config().epoch_end(change.asked)
         };
-        // The state at the end of an epoch still reports the change that ended it.
+        // Ignore a change that has already taken effect. The ledger state after an epoch's last
+        // block still reports the validator set change that ended that epoch.
         if end > self.member.durable().base {
             self.agenda.end_epoch(end, change);
         }

@@ -37,7 +37,8 @@ pub struct Rbft {
     pub(crate) member: Member,
     pub(crate) present: CurrentView,
     pub(crate) log: Log,
-    /// Voting conditions at the last full scan of the log. A change triggers another scan.
+    /// The voting conditions when every sequence in the log was last checked for a possible vote.
+    /// If the conditions change, every sequence is checked again.
     last_scan_context: Option<VoteContext>,
     pub(crate) batches: Batches,
     pub(crate) proposer: Proposer,
@@ -275,8 +276,9 @@ impl Rbft {
         config.archive_bound = archive_bound;
     }
 
-    /// Takes a checkpoint at a block between two boundaries, so that an idle chain needs no empty blocks to reach the
-    /// next one. Call it before the block's [`Input::Executed`]. All replicas must choose the same blocks.
+    /// Requests a checkpoint at a block whose height is not a multiple of `checkpoint_interval`, so
+    /// that an idle chain needs no empty blocks to reach the next multiple. Call this before the
+    /// block's [`Input::Executed`]. All replicas must choose the same blocks.
     pub fn request_checkpoint(&mut self, sequence: Sequence) {
         self.checkpoints.request(sequence);
     }
@@ -318,8 +320,8 @@ impl Rbft {
         self.last_view_change
     }
 
-    /// Whether the replica may vote: it is in the validator set, has its vote log, has located the chain
-    /// since startup, and has not diverged.
+    /// Whether the replica may vote: it is in the validator set, has its vote log, has learned a
+    /// quorum's latest checkpoints since startup, and has not diverged.
     pub fn takes_part(&self) -> bool {
         let has_lost_votes =
             self.member.durable().amnesia.is_some() && !injected!(self.member, AmnesiacVotes);
@@ -333,7 +335,8 @@ impl Rbft {
     pub fn doing(&self) -> &'static str {
         match (self.recovery.step(), self.present.phase()) {
             _ if self.checkpoints.has_diverged() => "diverged",
-            // Until it has located the chain after startup, its state may be stale.
+            // The replica's state may be stale until a quorum has reported its checkpoints after
+            // startup.
             _ if self.recovery.is_starting_up() => "negotiating",
             (Some(RecoveryStep::Updating { .. }), _) => "updating",
             (Some(_), _) => "locating",

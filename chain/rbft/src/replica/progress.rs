@@ -147,7 +147,8 @@ impl Rbft {
                 return;
             }
             Some(_) => {}
-            // The block has no checkpoint, so no correct replica signed this.
+            // This replica took no checkpoint at that block. All correct replicas choose the same
+            // blocks, so none of them signed the certificate.
             None => return,
         }
 

@@ -76,7 +76,8 @@ impl Rbft {
             return self.timers.progress.stop();
         }
 
-        // The gap may exist only on this replica, so ask the peers first.
+        // This replica may simply have missed the block before the later committed ones, so ask the
+        // peers before suspecting the primary.
         if !has_uncommitted
             && self.has_gap()
             && self.recovery.try_start_gap_query()
@@ -115,8 +116,8 @@ impl Rbft {
             self.request_view();
         }
 
-        // Ask even during a state transfer: the peers may have moved to a later checkpoint and pruned the
-        // requested state.
+        // Ask the peers for their checkpoints even during a state transfer: they may have moved to
+        // a later checkpoint and pruned the requested state.
         if self.timers.checkpoint_query.is_due(now) && !self.recovery.is_asking() {
             self.recovery_handler().locate(false);
         }

@@ -5,7 +5,8 @@ use crate::ids::{Sequence, Time};
 use crate::io::SetChange;
 use crate::state::member::Member;
 
-/// The pending epoch change and the next scheduled block.
+/// Tracks when a block is needed although there are no batches: to finish an epoch, to reach a
+/// checkpoint, or to run a scheduled action.
 #[derive(Debug, Default)]
 pub(crate) struct Agenda {
     /// The last sequence of this epoch, and the validator set change that ends it.

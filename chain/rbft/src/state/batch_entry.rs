@@ -14,14 +14,16 @@ use crate::signature::PublicKey;
 pub(crate) enum TimeoutStage {
     /// The batch has not timed out in this view.
     Fresh,
-    /// The batch timed out and was forwarded while older batches were ahead of it in its account.
+    /// The batch timed out and was forwarded to the peers, but older batches of the same
+    /// `QuotaAccount` were still waiting.
     Forwarded,
-    /// The batch timed out and was forwarded as the oldest in its account. A correct primary serves the
-    /// accounts round-robin, so it must propose this batch next.
+    /// The batch timed out and was forwarded as the oldest of its `QuotaAccount`. A correct primary
+    /// takes batches from these accounts in turn, so it must propose this batch next.
     First,
 }
 
-/// The quota account that a held batch is charged to.
+/// The source that a batch is counted against. Each peer may have only a limited number of
+/// uncommitted batches here. This is unrelated to ledger accounts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum QuotaAccount {
     /// Received from this validator, which created it.
@@ -77,8 +79,8 @@ impl BatchEntry {
         self.stored && self.done_at.is_none()
     }
 
-    /// Returns the batch's key in `BatchIndexes::uncommitted_key`, or `None` if the batch does not belong in that
-    /// index.
+    /// Returns the batch's key in the index of uncommitted batches, or `None` if the batch is
+    /// already committed or executed.
     fn uncommitted_key(&self) -> Option<AccountEntry> {
         self.done_at.is_none().then_some((self.account, self.turn))
     }

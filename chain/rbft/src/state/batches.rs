@@ -22,7 +22,7 @@ pub(crate) enum OfferOutcome {
     New,
     /// The batch is already held.
     Known,
-    /// The batch is new, but its account is full.
+    /// The batch is new, but its sender has reached its quota of uncommitted batches.
     Full,
 }
 
@@ -79,7 +79,8 @@ impl Batches {
             .map_or(0, BTreeMap::len)
             >= quota;
         if let Some(held) = self.held.get(&digest) {
-            // Charge the batch to this account, so that it stays even if its proposal is dropped.
+            // The batch was accepted over quota only because a proposal lists it. Count it against
+            // this sender's quota now, so that it is kept even if that proposal is dropped.
             if held.account == QuotaAccount::Lent && held.done_at.is_none() && !full {
                 self.arrival_counter += 1;
                 let turn = self.arrival_counter;
@@ -345,8 +346,9 @@ impl Batches {
     /// Returns up to `limit` overdue batches, round-robin over the accounts and oldest first, and moves their
     /// deadline to `next`.
     ///
-    /// The flag is true if a batch was the oldest in its account at this timeout and the previous one. A busy
-    /// primary is not at fault for a batch that has others ahead of it.
+    /// Each batch comes with a flag that says whether the primary has skipped it: the batch was the
+    /// oldest of its quota account at this timeout and the previous one. A busy primary is not at
+    /// fault for a batch that has others ahead of it.
     pub(crate) fn overdue(&mut self, now: Time, next: Time, limit: usize) -> Vec<(Digest, bool)> {
         if self.deadline().is_none_or(|first| first > now) {
             return Vec::new();
@@ -384,7 +386,8 @@ impl Batches {
         passed_over
     }
 
-    /// Discards all reports, because validator indexes change with the epoch, and sets the new threshold.
+    /// Forgets which peers have which batches, because validator indexes change with the epoch.
+    /// From now on, `enough` validators must have a batch before it is proposed.
     pub(crate) fn new_epoch(&mut self, enough: usize) {
         self.min_holders = enough;
         self.reports.clear();

@@ -12,7 +12,8 @@ use crate::vote::SignedVote;
 pub(crate) struct Checkpoints {
     votes: BTreeMap<Sequence, BTreeMap<Seat, SignedVote>>,
     states: BTreeMap<Sequence, Digest>,
-    /// Blocks between the boundaries at which the ledger takes a checkpoint.
+    /// The heights at which the ledger has requested an extra checkpoint, between two multiples of
+    /// `checkpoint_interval`.
     requested: BTreeSet<Sequence>,
     /// The highest certified checkpoint that execution has not reached.
     ahead: Option<Certificate>,

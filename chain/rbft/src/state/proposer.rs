@@ -44,7 +44,7 @@ impl Proposer {
         self.next = sequence;
     }
 
-    /// Advances past a proposal from before a restart that was resent.
+    /// Moves on to the next sequence after resending a proposal that was made before a restart.
     pub(crate) fn repeat(&mut self) {
         self.next = self.next.next();
     }

@@ -35,7 +35,8 @@ pub(crate) struct Recovery {
     nonce_counter: u64,
     /// Validators that have sent a message from a later epoch.
     later_epoch_seats: BTreeSet<Seat>,
-    /// Whether the peers have been asked about a gap since the last executed block.
+    /// Whether, since the last executed block, this replica has asked its peers about a block that
+    /// is missing before later committed blocks.
     has_queried_gap: bool,
 }
 
@@ -78,7 +79,8 @@ impl Recovery {
         self.step = None;
     }
 
-    /// Whether the replica has yet to locate the chain after startup. It does not vote until then.
+    /// Whether the replica has just started, and is still asking its peers for their view and
+    /// checkpoints. It does not vote until a quorum has answered.
     pub(crate) fn is_starting_up(&self) -> bool {
         matches!(
             self.step,

@@ -6,15 +6,17 @@ use crate::state::member::{Member, injected};
 use crate::state::view_changes::ViewChanges;
 use crate::vote::SignedVote;
 
-/// Number of request timeouts after which a replica joins a view change that fewer than F + 1 validators
-/// request. Those validators no longer vote in earlier views, and would otherwise be missing until the next
-/// view change.
+/// How many request timeouts a replica waits before it joins a view change that fewer than F + 1
+/// validators request. This wait is called the patience. Those validators no longer vote in the
+/// current view, so unless the others join, their votes are missing until the next view change.
 const PATIENCE: u64 = 5;
-/// Maximum number of times that the patience doubles. It doubles for each such view change joined recently,
-/// so that one faulty validator cannot force frequent view changes.
+/// Maximum number of times that the wait before joining a minority's view change doubles. The wait
+/// doubles for each such view change joined recently, so that one faulty validator cannot force
+/// frequent view changes.
 const MAX_PATIENCE_DOUBLINGS: u32 = 5;
-/// Number of request timeouts without such a view change after which the patience resets. Twice the maximum
-/// patience, so that a validator gains nothing by requesting view changes continuously.
+/// The wait before joining a minority's view change returns to its initial length after this many
+/// request timeouts without a join. This is twice the longest wait, so that a validator gains
+/// nothing by requesting view changes continuously.
 const PATIENCE_RESET_AFTER: u64 = 2 * (PATIENCE << MAX_PATIENCE_DOUBLINGS);
 /// Maximum number of times that the view timeout doubles.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 5;
@@ -40,7 +42,8 @@ pub(crate) struct CurrentView {
     timeout_doublings: u32,
     /// When the first `ViewChange` for a later view arrived while this view was active.
     change_requested_at: Option<Time>,
-    /// Number of minority view changes joined recently, and the time of the last one.
+    /// How often this replica has recently joined a view change that fewer than F + 1 validators
+    /// requested, and when it last did.
     minority_joins: (u32, Time),
 }
 
@@ -105,7 +108,8 @@ impl CurrentView {
         self.changes.insert(change);
     }
 
-    /// Starts the patience timer on the first `ViewChange` that arrives while the view is active.
+    /// Starts the wait after which this replica joins a minority's view change. Only the first
+    /// `ViewChange` that arrives while the view is active starts the wait.
     pub(crate) fn start_patience_timer(&mut self, now: Time) {
         if self.is_active() {
             self.change_requested_at.get_or_insert(now);
@@ -135,7 +139,8 @@ impl CurrentView {
         }
     }
 
-    /// Records that this replica joined a minority view change, which doubles its patience.
+    /// Records that this replica joined a view change that fewer than F + 1 validators requested.
+    /// It then waits twice as long before joining the next.
     pub(crate) fn record_minority_join(&mut self, config: &Config, now: Time) {
         self.minority_joins = (
             self.recent_minority_joins(config, now).saturating_add(1),

@@ -21,7 +21,8 @@ pub enum Sight {
     Nothing,
 }
 
-/// Returns whether a scheduled action pays many accounts, as auctions, releases, rewards and orders do.
+/// Returns whether `receipt` belongs to a scheduled action that may pay many unrelated accounts, as
+/// auctions, vesting releases, rewards and orders do.
 pub(crate) fn is_scheduled_batch(receipt: &Receipt) -> bool {
     let is_batch = |module| find_module(module).map_or(module != 0, |module| module.due_is_batch);
     receipt
@@ -69,7 +70,8 @@ impl Viewer {
 
     /// Returns a receipt with only the balance changes of the caller's accounts, and the events of their contracts.
     pub fn own_part(&self, receipt: &Receipt) -> Receipt {
-        // A statement needs the id of the transaction that scheduled an action.
+        // Always keep the `Scheduled` event, because an account statement needs the id of the
+        // transaction that scheduled the action.
         let is_own = |event: &&Event| {
             matches!(LedgerEvent::of(event), Some(LedgerEvent::Scheduled { .. }))
                 || readers_of(event)

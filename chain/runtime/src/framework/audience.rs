@@ -16,7 +16,8 @@ pub enum Audience {
     Auditors,
 }
 
-/// What a caller may see. The default is a visitor.
+/// The accounts and roles of a caller, which decide what it may see. The default value is a
+/// visitor, who sees only public data.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Viewer {
     /// The caller's own account, followed by the merchants that have it on their staff.

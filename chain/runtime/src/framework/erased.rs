@@ -12,7 +12,8 @@ use super::prelude::*;
 use super::proof::Claim;
 use super::source::Read;
 
-/// The items of a [`Module`], under the same names.
+/// The constants and functions of a [`Module`] as plain values and function pointers, so that
+/// different modules fit in one list. The fields are named after the trait's items.
 #[expect(clippy::type_complexity, reason = "the fields are function signatures")]
 pub(crate) struct AnyModule {
     pub(crate) number: u16,
@@ -59,7 +60,8 @@ pub(crate) struct AnyModule {
     pub(crate) due_variants: fn() -> u32,
 }
 
-/// Returns the number of variants of an enum, which its decoder reports for an unknown variant, or 1 for another type.
+/// Returns the number of variants if `T` is an enum, and otherwise 1. It decodes an invalid variant
+/// tag, and reads the allowed range from bincode's error.
 #[cfg(test)]
 fn variant_count<T: Decode<()>>() -> u32 {
     use bincode::error::{AllowedEnumVariants, DecodeError};
@@ -170,10 +172,12 @@ impl AnyModule {
         }
     }
 
-    /// Checks or enacts a proposal's measure. `request` is an encoded `Decree`.
+    /// Checks or executes an action that a governance proposal contains. `request` is an encoded
+    /// `Decree`.
     pub(super) fn serve_decree(&self, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         match decoded(request)? {
-            // No proposal carries a verified proof.
+            // Reject an action that needs a zero-knowledge proof, because the ledger does not
+            // verify proofs inside a proposal.
             Decree::Enact(payload) if (self.claim)(&payload, &[0; 32], [0; 32]).is_some() => {
                 Err(Fault::BadProof.into())
             }

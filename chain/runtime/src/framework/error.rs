@@ -14,7 +14,8 @@ pub struct ResultCode {
     pub code: u16,
     /// The unique name that programs match on.
     pub name: &'static str,
-    /// The coarser [`error_code`](crate::error_code).
+    /// The broader category under which programs report this failure, which several result codes
+    /// can share; see [`error_code`](crate::error_code).
     pub error_code: &'static str,
     /// The cause, in words.
     pub meaning: Cow<'static, str>,

@@ -119,7 +119,8 @@ pub(crate) fn page<V: Encode + Decode<()>>(
         .collect())
 }
 
-/// Returns a page of a group's values, from its start or after a [`position`].
+/// Returns one page of the table's values that belong to `group`, such as one merchant's entries.
+/// The page starts at the group's first entry, or after the given [`position`].
 pub(crate) fn page_after<V: Encode + Decode<()>>(
     state: Reader<'_>,
     table: &Table<Position, V>,
@@ -162,7 +163,8 @@ pub(crate) fn balance(
         .map_or(0, |held| held.balance.into()))
 }
 
-/// Returns the position of an item within a group, such as a merchant's staff. Only 96 bits of `item` count.
+/// Returns the table key of an item within a group, such as a merchant's staff. The group fills the
+/// top 32 bits, so that its items are adjacent, and the low 96 bits of `item` fill the rest.
 pub(crate) fn position(group: u32, item: u128) -> Position {
     Position(u128::from(group) << 96 | item & u128::MAX >> 32)
 }
@@ -204,7 +206,8 @@ pub(crate) fn portion(units: u64, part: u64, whole: u64) -> u64 {
         .unwrap_or(0) as u64
 }
 
-/// Returns the share of `units` that a parameter in basis points sets, rounded down.
+/// Returns a fraction of `units`, rounded down. The module parameter `bps` gives the fraction in
+/// basis points.
 pub(crate) fn share(context: &Context<'_, '_>, units: u64, bps: &ModuleParameter) -> u64 {
     portion(units, context.parameter(bps), BPS)
 }

@@ -28,7 +28,8 @@ pub(crate) trait Module: Sync {
     /// The module's own result codes, which start at `100 * NUMBER`.
     const ERRORS: &'static [ResultCode] = &[];
     const PARAMETERS: &'static [ModuleParameter] = &[];
-    /// Whether the history of a topic lists the module's events. Such topics share one name space with records.
+    /// Whether clients can list the module's events by their topic. These topics share one
+    /// namespace with the topics of the `records` module.
     const HAS_TOPICS: bool = false;
     /// Whether [`Action::claim`] can return a claim.
     const HAS_PROOFS: bool = false;
@@ -36,7 +37,8 @@ pub(crate) trait Module: Sync {
     const HAS_DECISIONS: bool = false;
     /// Whether the module's requests to other modules are [`Decree`]s.
     const ENACTS_PROPOSALS: bool = false;
-    /// Whether a scheduled action can pay accounts that must not see each other.
+    /// Whether one of the module's scheduled actions can pay several unrelated accounts. Each
+    /// recipient then sees only its own part of the receipt.
     const DUE_IS_BATCH: bool = true;
     /// The tables whose entries anyone may read with a proof.
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[];
@@ -83,8 +85,8 @@ pub(crate) trait Module: Sync {
         Ok(None)
     }
 
-    /// Counts the disputes that have used more than half of their time for a ruling. Only the first
-    /// open disputes are examined.
+    /// Counts the open disputes for which more than half of the time allowed for a ruling has
+    /// passed. Only a bounded number of open disputes is examined.
     fn late_disputes(_: Reader<'_>, _now_ms: u64) -> Result<usize, StateError> {
         Ok(0)
     }
@@ -121,8 +123,8 @@ pub(crate) trait Module: Sync {
         Ok(None)
     }
 
-    /// If the receipt belongs to a retry that had no effect, returns the transaction that first
-    /// used the reference.
+    /// If the receipt belongs to a retry that had no effect, returns the original transaction: the
+    /// first that used the same reference (the sender's idempotency key).
     fn first_use(_: &Receipt) -> Option<TransactionId> {
         None
     }
@@ -144,7 +146,8 @@ pub(crate) trait Action: 'static {
         self.describe(None).in_tense(false).render(&mut |_| None)
     }
 
-    /// Returns who may see the action. By default that is auditors, and for a decision also the council and arbiters.
+    /// Returns who may see the action besides its parties. `None` means only auditors or, if the
+    /// council sent the action, also the council's members and arbiters.
     fn visibility(&self) -> Option<Visibility> {
         None
     }
@@ -188,18 +191,21 @@ pub(crate) trait Action: 'static {
         false
     }
 
-    /// Returns the account that the action pays on another chain. An exit to anyone but the sender
-    /// needs an allowance, because each new account has exemptions of its own.
+    /// Returns the account that the action pays on another chain. If that is not the sender, the
+    /// action is never exempt from needing an allowance, because each new account would bring daily
+    /// exemptions of its own.
     fn remote_payee(&self) -> Option<AccountId> {
         None
     }
 
-    /// Whether the action is an appointed duty whose growth the module bounds. It needs no allowance.
+    /// Whether the action is a task of an account that was appointed to perform it. Such an action
+    /// needs no allowance, so the module must bound how much state it adds.
     fn is_appointed_duty(&self) -> bool {
         false
     }
 
-    /// Whether the action only stops something, and therefore applies as soon as two thirds of the seats agree.
+    /// Whether the action only stops an activity, as suspending a member does. A proposal for such
+    /// an action takes effect as soon as two thirds of the validators agree.
     fn is_protective(&self) -> bool {
         false
     }
@@ -218,7 +224,8 @@ pub(crate) trait Action: 'static {
         None
     }
 
-    /// Returns who decides on this action of the council in a proposal, or `None` if it cannot be proposed.
+    /// Returns who votes on this council action when it is put in a governance proposal, or `None`
+    /// if it cannot be proposed.
     fn electorate(&self) -> Option<Electorate> {
         None
     }
@@ -261,7 +268,8 @@ pub enum Electorate {
     Weight,
 }
 
-/// A request about a proposal's measure, which every module serves.
+/// A request to check or execute an action that a governance proposal contains. Every module
+/// accepts it.
 #[derive(Encode, Decode)]
 pub(crate) enum Decree {
     /// Fails unless the payload is an action that this electorate decides on.

@@ -1,4 +1,5 @@
-//! What an account holds or owes in the modules, and how each of these positions ends.
+//! Positions: amounts that an account holds or owes in a module apart from its balances, such as a
+//! deposit or a scheduled transfer, and the actions that end them.
 //!
 //! Each module declares its positions once. The audit compares them with the balances of the
 //! module's accounts, a member cannot leave with a debt, and clients list and close them.
@@ -15,8 +16,8 @@ use super::prelude::*;
 const MAX_SEARCHED: usize = 100_000;
 /// The most positions in the response to a query.
 const MAX_LISTED: usize = 1000;
-/// The most incoming positions in a response. Other parties create these, and must not crowd out
-/// the account's own positions.
+/// The maximum number of pending payments to the account that a response lists. Other parties
+/// create these, and must not be able to crowd out the account's own positions.
 const MAX_INCOMING: usize = 100;
 
 /// The money that a module keeps for others, and the debts that it records.
@@ -51,7 +52,8 @@ pub(crate) struct ModuleAccount {
 }
 
 impl ModuleAccount {
-    /// An account that takes only the payments that its module books.
+    /// Declares an account that rejects plain transfers, and accepts only payments that its module
+    /// records.
     pub(crate) const fn booked(name: &'static str, title: &'static str) -> Self {
         Self {
             name,
@@ -60,7 +62,8 @@ impl ModuleAccount {
         }
     }
 
-    /// An account from which a decision can pay out any balance.
+    /// Declares an account that accepts any payment, because a governance decision can pay out its
+    /// whole balance.
     pub(crate) const fn open(name: &'static str, title: &'static str) -> Self {
         Self {
             name,
@@ -215,7 +218,8 @@ impl<'a> PositionCollector<'a> {
         }
     }
 
-    /// Returns the accounts for which to read a table that cannot be scanned.
+    /// Returns the accounts to look up one by one in a table that cannot be scanned: the queried
+    /// account, or all members in an audit.
     pub(crate) fn accounts(&self) -> Vec<AccountId> {
         match self.owners {
             Owners::One(owner) => vec![owner],

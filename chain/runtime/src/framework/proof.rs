@@ -3,9 +3,11 @@
 use wmall_proofs::amount::{self, MAX_COMMITMENTS, RangeClaim};
 use wmall_proofs::credential::Showing;
 
-/// The weight of a range proof, per amount. Part of the protocol.
+/// The cost of verifying a range proof, for each hidden amount, measured in signature checks. Part
+/// of the protocol.
 const AMOUNT_WEIGHT: u32 = 16;
-/// The weight of showing a credential. Part of the protocol.
+/// The cost of verifying the presentation of an anonymous credential, measured in signature checks.
+/// Part of the protocol.
 const SHOWING_WEIGHT: u32 = 256;
 
 /// The statement that an action's zero-knowledge proof must prove.

@@ -22,7 +22,8 @@ use super::proof;
 pub(crate) trait Registry {
     const ALL: &[AnyModule];
 
-    /// Describes the first account whose balance is less than the positions kept in it.
+    /// Describes the first module account whose balance is less than the total that it should be
+    /// keeping for its users.
     fn uncovered_account(state: Reader<'_>) -> Result<Option<String>, StateError>;
 }
 
@@ -85,7 +86,9 @@ impl Runtime for Modules {
                 false => None,
             };
 
-            // The action runs first, so that a simulation reports the flaws of a decision that will be proposed.
+            // Run the action even if the council has handed over the power to take it, and only
+            // then reject it. A simulation thus reports the action's own errors before someone puts
+            // it in a proposal.
             (module.run)(&body.payload, context)?;
             overruled
                 .filter(|_| action(body).is_some_and(|action| action.is_power()))
@@ -316,7 +319,8 @@ pub fn check_invariants(state: &dyn State) -> Result<(), StateError> {
         })
 }
 
-/// Returns the number of disputes that have used more than half of their time for a ruling. Each module counts up to 256.
+/// Returns the number of open disputes for which more than half of the time allowed for a ruling
+/// has passed. Each module counts up to 256.
 ///
 /// # Errors
 ///

@@ -64,7 +64,8 @@ pub fn topics(receipt: &Receipt) -> impl Iterator<Item = &String> {
 
 /// Returns how many units of `asset` a transaction can take from its sender, apart from the fee.
 ///
-/// A change of keys counts as everything, because it can invalidate all other pending transactions.
+/// A change of keys returns `u64::MAX`, as if it spent the whole balance, because it can invalidate
+/// all other pending transactions.
 pub fn outgoing(body: &Body, asset: AssetId) -> u64 {
     action(body).map_or(0, |action| action.outgoing(asset))
 }
@@ -101,8 +102,8 @@ pub fn cosigner_of(body: &Body) -> Option<AccountId> {
     action(body)?.cosigner()
 }
 
-/// If `receipt` belongs to a retry that had no effect, returns the transaction that first used the
-/// reference.
+/// If `receipt` belongs to a retry that had no effect, returns the original transaction: the first
+/// that used the same reference (the sender's idempotency key).
 pub fn first_use(receipt: &Receipt) -> Option<TransactionId> {
     Modules::ALL
         .iter()

@@ -32,7 +32,8 @@ pub(crate) fn declared() -> impl Iterator<Item = (u16, ModuleAccount)> {
         .chain(of_modules)
 }
 
-/// Returns the accounts with their titles. Protocol 4 stores them in this order.
+/// Returns the id and display name of every module account. The order must not change, because
+/// protocol 4 writes the accounts to the state in this order.
 pub(crate) fn all() -> Vec<(AccountId, &'static str)> {
     let mut all = Vec::from_iter(declared());
     all.sort_by_key(|(module, _)| *module < CHANNELS_MODULE);
@@ -41,7 +42,8 @@ pub(crate) fn all() -> Vec<(AccountId, &'static str)> {
         .collect()
 }
 
-/// Describes the first account whose balance is less than the positions kept in it.
+/// Describes the first module account whose balance is less than the total that it should be
+/// keeping for its users.
 pub(super) fn uncovered(state: Reader<'_>) -> Read<Option<String>> {
     let members = page(state, &ROSTER, 0..=u128::MAX, usize::MAX)?;
     let describe = |(account, asset): (AccountId, AssetId)| {

@@ -38,8 +38,8 @@ pub(crate) fn first_debt(
     Modules::ALL.iter().find_map(debt).transpose()
 }
 
-/// Returns the first account and asset whose balance is less than the sum of the positions kept
-/// there.
+/// Returns the first module account that has less of an asset than it should be keeping for its
+/// users, together with that asset.
 pub(crate) fn first_uncovered(
     state: Reader<'_>,
     members: &[AccountId],

@@ -87,7 +87,8 @@ impl Support {
         blake3::derive_key("wmall 2026 support v1", &encode(&(chain.0.0, newest)))
     }
 
-    /// Whether this is a valid announcement that covers `protocol`.
+    /// Whether the announcement is validly signed for `chain`, and declares support for `protocol`
+    /// or a later version.
     pub fn covers(&self, chain: &ChainId, protocol: u16) -> bool {
         self.newest >= protocol
             && Zip215.check(
@@ -205,7 +206,7 @@ impl Action for Act {
 
     fn electorate(&self) -> Option<Electorate> {
         match self {
-            // Elections choose the validators.
+            // The validator set cannot be put in a proposal, because elections choose it.
             Self::Membership { .. } => None,
             Self::SpendFees { .. } => Some(Electorate::Weight),
             _ => Some(Electorate::Seats),

@@ -33,8 +33,9 @@ pub(super) fn upgrade(
         return Err(context.reject(fail(Code::OutOfBounds.into()), reason));
     }
 
-    // Two thirds of the seats decide on an upgrade, so a single validator must not be able to block
-    // it.
+    // Once the council has handed over its powers, two thirds of the validators decide on an
+    // upgrade. Tolerate up to F missing announcements then, so that a single validator cannot block
+    // the upgrade.
     let keys = context.seats().keys;
     let mut tolerated = if is_handed_over(context) {
         faulty(keys.len())

@@ -95,7 +95,8 @@ pub(super) enum Request {
 /// Gives an account a permit. Grants are counted, because an account can be a member and work for
 /// several merchants.
 fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
-    // A contract can be a till, although its account takes no plain transfers.
+    // Do not use `check_account`, which rejects accounts that take no plain transfers. A contract
+    // has such an account, but may still serve as a merchant's till.
     context.check_not_reserved(account)?;
 
     let (count, had_permit) = context
@@ -121,17 +122,20 @@ fn release_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome
     Ok(())
 }
 
-/// Freezes the account of a suspended member, and starts the claim period of a revoked one.
+/// Applies the effects of a member's status. A suspended member's account is frozen. For a revoked
+/// member, this records when it left, which starts the period in which customers can still claim
+/// its points' value.
 fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let now_ms = context.time.0;
-    // A successor chain can skip protocol 4.
+    // A successor chain can skip protocol 4, so the migration can reach this under protocol 5,
+    // where a suspension is stored as a freeze.
     if context.is_active(Rule::Freezes) && member.status == Status::Suspended {
         return freezes::freeze(context, &member.account, false);
     }
 
     if member.status == Status::Revoked {
         context.put(&LEFT_MS, &member.account, &now_ms);
-        // A frozen key stays frozen.
+        // Return early, so that revoking a suspended member does not unfreeze its account.
         return Ok(());
     }
 
@@ -294,7 +298,8 @@ fn replace_status(context: &mut Context<'_, '_>, member: Member, status: Status)
         && status == Status::Suspended
         && context.is_active(Rule::Suspensions)
     {
-        // A revoked member can be suspended, or a thief could escape the freeze by leaving.
+        // Allow suspending a revoked member. Otherwise someone who stole a member's key could
+        // escape the freeze by leaving the consortium.
         grant_permit(context, &member.account)?;
     } else if member.status == Status::Revoked {
         return Err(already_revoked(context));

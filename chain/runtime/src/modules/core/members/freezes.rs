@@ -39,8 +39,9 @@ fn freeze_since(
     )?)
 }
 
-/// Lifts a freeze. Customers could not sell the member's points meanwhile, so the frozen time does
-/// not count towards a claim period.
+/// Lifts a member's freeze. If the member has left, its customers have a limited period in which to
+/// sell its points. They could not sell during the freeze, so that period is extended by the frozen
+/// time.
 pub(super) fn unfreeze(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     if let Some((freeze, left_ms)) = context
         .get(&FREEZES, account)
@@ -61,12 +62,14 @@ pub(super) fn status(context: &Context<'_, '_>, account: &AccountId, has_left: b
     }
 }
 
-/// Converts a protocol 4 suspension into a freeze. Under protocol 4, replacing the key cleared the
-/// ledger's flag.
+/// Converts a protocol 4 suspension into a freeze. Protocol 4 removed an account from the ledger's
+/// suspended list when its key was replaced, so a suspended member that is not on that list has a
+/// new key.
 pub(super) fn migrate_suspension(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let is_locked_out = context.is_suspended(&member.account);
     if is_locked_out || member.status == Status::Suspended {
-        // The start of the suspension is unknown, so no earlier signature of the locked key counts.
+        // Protocol 4 did not record when the suspension began. Date the freeze to time 0, so that
+        // no earlier signature by the locked-out key is trusted.
         freeze_since(context, &member.account, 0, !is_locked_out)?;
     }
     Ok(())

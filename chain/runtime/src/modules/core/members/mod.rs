@@ -94,7 +94,8 @@ impl Module for Members {
         }
     }
 
-    /// Serves [`spend`] and `refill`.
+    /// Handles the requests that other modules send through `charge_daily_limit` and
+    /// `refill_allowance`.
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE, EVM_MODULE].contains(&caller) {
             return Err(Fault::Forbidden.into());

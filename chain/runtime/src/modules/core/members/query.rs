@@ -75,7 +75,8 @@ pub struct Offices {
     pub governs: bool,
 }
 
-/// Returns an account's offices. Only the first 20,000 members are searched for their staff.
+/// Returns the merchants that have the account on their staff, and whether the account has a
+/// governance role. Only the staff of the first 20,000 members is searched.
 ///
 /// # Errors
 ///
@@ -96,8 +97,8 @@ pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateE
         || state.account(&council())?.is_some_and(has_key)
             && state.get(&HANDED_OVER, &())?.is_none();
 
-    // Each staff post counts as one grant, as does a membership, so the search can stop once all
-    // posts are found.
+    // `GRANTS` counts one for each merchant that employs the account, and one for its own
+    // membership. That gives the number of employers, so the search can stop once all are found.
     let grants = state
         .get(&GRANTS, account)?
         .map_or(0, |(count, _)| count as usize);
@@ -192,7 +193,8 @@ impl ModuleQuery for Query {
             }
             Self::Offices(account) => Response::Offices(offices(state, &account)?),
             Self::Staff(merchant) => {
-                // Clients of release 0.2.0 cannot decode another right.
+                // Return only `Till` and `Finance` staff, because clients of release 0.2.0 cannot
+                // decode any other right.
                 let mut staff = staff(state, &merchant)?;
                 staff.retain(|staff| matches!(staff.right, Right::Till | Right::Finance));
                 Response::Staff(staff)

@@ -18,14 +18,16 @@ pub(crate) const DATA_PROVIDERS: Table<Position, AccountId> =
     Table::new(MEMBERS_MODULE, "data-providers");
 /// The time at which each revoked member left. Needs protocol 4.
 pub(crate) const LEFT_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "left");
-/// The day of each sponsor's last grant, and its total on that day.
+/// For each account that raises others' allowances: the last UTC day on which it did, and the total
+/// units that it granted on that day.
 pub(super) const SPONSORED: Table<AccountId, (u64, u64)> = Table::new(MEMBERS_MODULE, "sponsored");
 /// The time at which each former staff key was removed, by its position in `STAFF`. Needs protocol
 /// 5.
 pub(super) const DISMISSED: Table<Position, u64> = Table::new(MEMBERS_MODULE, "dismissed");
 pub(super) const LAST_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id");
 pub(super) const STAFF: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
-/// For each account with a permit from this module: the number of grants, and whether it had a permit before.
+/// A reference count for each permit that this module has granted: how many memberships and staff
+/// jobs the account has, and whether it already had a permit before the first of them.
 pub(super) const GRANTS: Table<AccountId, (u32, bool)> = Table::new(MEMBERS_MODULE, "grants");
 /// The suspended members whose staff have lost their permits.
 pub(super) const IDLE_STAFF: Table<AccountId, bool> = Table::new(MEMBERS_MODULE, "idle_staff");

@@ -77,7 +77,8 @@ impl Act {
         }
     }
 
-    /// Returns the hash that a retry must match.
+    /// Returns the hash of the action. A later action with the same reference counts as a retry
+    /// only if it has the same hash.
     pub fn content(&self) -> [u8; 32] {
         content_hash(self)
     }
@@ -169,7 +170,8 @@ impl Action for Act {
 }
 
 impl Referenced {
-    /// Returns the first use if `receipt` belongs to a retry that had no effect.
+    /// If `receipt` belongs to a retry that had no effect, returns the record of the transaction
+    /// that first used the same reference.
     pub fn repeated_by(receipt: &Receipt) -> Option<Self> {
         events_in(PAYMENTS_MODULE, receipt)
             .last()

@@ -58,8 +58,9 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
                 until_ms,
             })?));
         }
-        // A suspended member may void its own holds, to take back what a thief has reserved. Only a
-        // replacement key from the council can sign this.
+        // Normally only the payee may void a hold. A suspended member may also void the holds that
+        // it pays, to recover funds reserved with its stolen key. Only a replacement key from the
+        // council can sign this.
         Act::Void { hold }
             if is_suspended(context, &sender) && context.hold(hold)?.payer == sender =>
         {

@@ -1,7 +1,8 @@
 //! The payments module: transfers and issues with a memo and a reference, and holds between accounts.
 //!
-//! A reference counts once per sender. Sending the same action again succeeds without an effect, so a caller that
-//! lost a response can simply retry. A failed action does not use up its reference.
+//! A reference is an idempotency key that the sender chooses, and can use once. Sending the same
+//! action again succeeds without an effect, so a caller that lost a response can simply retry. A
+//! failed action does not use up its reference.
 
 mod action;
 mod error;
@@ -37,7 +38,8 @@ impl Module for Payments {
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const DUE_IS_BATCH: bool = false;
-    // A key of this table cannot be found without the reference, and its value has no amount.
+    // `REFERENCES` is safe to make public: finding an entry requires knowing the reference, and the
+    // entry reveals no amount.
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&REFERENCES];
 
     type Act = Act;
@@ -67,7 +69,7 @@ impl Module for Payments {
         })
     }
 
-    /// Records a reference of the sender on behalf of any other module; see [`once`].
+    /// Records a reference of the sender on behalf of any other module; see `once_per_reference`.
     fn serve(_: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         let (reference, content) = decoded(request)?;
         use_reference(context, reference, content, |_| Ok(None))

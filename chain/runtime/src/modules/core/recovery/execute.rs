@@ -143,7 +143,8 @@ pub(super) fn request_key(
         due_ms: (by == council()).then(|| deadline_after(context, &DELAY)),
     });
 
-    // A guardian that changes its mind can take a key below the threshold again.
+    // Recount the guardians behind each proposed key. A guardian that switches to another key can
+    // leave its earlier choice below the threshold, which cancels that replacement.
     let keys = Vec::from_iter(
         requests
             .iter()
@@ -168,7 +169,8 @@ pub(super) fn request_key(
 pub(super) fn apply_due_request(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
     let mut protection = load(context, &account);
 
-    // Whoever stole a suspended member's key may have chosen its guardians.
+    // Drop a suspended member's guardians and their requests, because whoever stole the member's
+    // key may have chosen those guardians.
     if context.is_suspended(&account) {
         protection.guardians = Guardians::default();
         protection
@@ -194,8 +196,9 @@ pub(super) fn apply_due_request(context: &mut Context<'_, '_>, account: AccountI
     })
 }
 
-/// Whether an account has acted as a member. Admission needs no consent, so admission alone must
-/// not let the council replace an account's key.
+/// Whether a member has itself used its membership: it has a deposit, has attested as a gateway, or
+/// has locked WMALL. The council can admit an account without its consent, so admission alone must
+/// not let the council replace the account's key.
 fn has_joined(context: &Context<'_, '_>, account: &AccountId) -> Outcome<bool> {
     let at = Position(members::member(context, account)?.id.into());
     Ok(*account != council()

@@ -68,7 +68,8 @@ pub(crate) enum Due {
         month: u32,
     },
     Split,
-    /// Stops the dividends of the modules' accounts that earned before protocol 4.
+    /// Excludes all module accounts from dividends. Before protocol 4, some of them earned
+    /// dividends.
     Migrate,
 }
 

@@ -36,7 +36,8 @@ pub(crate) fn income_shares(context: &Context<'_, '_>, units: u64) -> [u64; 3] {
     [dividends, buyback, rest.saturating_sub(buyback)]
 }
 
-/// Splits the income of the period that ends. Its dividends accrue during the next one.
+/// Divides the income collected in the period that just ended between dividends, the buyback and
+/// the treasury. The dividends are released to holders evenly over the next period.
 pub(super) fn split(context: &mut Context<'_, '_>) -> Outcome {
     let (Some(point), income) = (context.get(&POINT, &()), context.pot(INCOME)) else {
         return Ok(());

@@ -3,7 +3,8 @@
 use super::vesting::Allocation;
 use crate::modules::prelude::*;
 
-/// The grants of all allocations except the validators', which has no single beneficiary.
+/// The beneficiary of each allocation of the WMALL supply, and how much has been released to it.
+/// The validators' allocation is not listed, because it has no single beneficiary.
 pub const GRANTS: Table<(), Vec<Grant>> = Table::new(EQUITY_MODULE, "grants");
 
 /// An allocation with its progress.

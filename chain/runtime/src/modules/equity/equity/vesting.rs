@@ -5,7 +5,7 @@ use time::{Date, Month, OffsetDateTime};
 use crate::modules::prelude::*;
 use crate::wmall::WMALL_SUPPLY;
 
-/// The month after the listing in which the last quarterly release is due.
+/// The number of months from WMALL's listing to the last quarterly release of vested allocations.
 pub const LAST_MONTH: u32 = 36;
 /// The validator rewards last this many months.
 const REWARD_MONTHS: u32 = 120;
@@ -66,7 +66,8 @@ impl Allocation {
         portion(WMALL_SUPPLY, if is_large { 15 } else { 10 }, 100)
     }
 
-    /// Returns the units that are due by a time, after a listing at `listed_ms`.
+    /// Returns how much of the allocation has vested by `now_ms`, in the smallest unit of WMALL, if
+    /// WMALL was listed at `listed_ms`.
     pub fn due(self, listed_ms: u64, now_ms: u64) -> u64 {
         let passed = (0..=LAST_MONTH)
             .step_by(3)

@@ -61,7 +61,8 @@ impl Node {
 pub struct NodeOwner {
     /// The member's account.
     pub member: AccountId,
-    /// The units of WMALL that it last staked on this key.
+    /// The highest stake that the member has registered for this key, in units of WMALL. The
+    /// penalty for equivocation is a share of this amount.
     pub stake: u64,
 }
 
@@ -104,7 +105,8 @@ pub fn may_follow(state: Reader<'_>, key: &PublicKey) -> Result<bool, StateError
         && state.get(&OFFENDERS, key)?.is_none())
 }
 
-/// Verifies a node's statement, and makes the node the sender's current node.
+/// Verifies a node's signed statement that it runs for the sender, and records the node as the
+/// sender's current node.
 fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
     let member = context.sender;
     let known = context.get(&NODES, &node.key);
@@ -242,7 +244,8 @@ pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<
     locks::slash(context, &member, penalty).map(|()| Some(member))
 }
 
-/// Returns a key's member, if that member has registered another key since. Needs protocol 4.
+/// Returns the member that registered the node key `key`, but only if the member has since replaced
+/// it with another key. Needs protocol 4.
 pub(super) fn former_owner(context: &Context<'_, '_>, key: &PublicKey) -> Option<AccountId> {
     let owner = if context.is_active(Rule::SeatKeyReplacement) {
         context.get(&NODES, key)

@@ -7,7 +7,8 @@ pub(crate) enum Due {
     Unlock(AccountId),
     OpenRollCall(u64),
     CloseRollCall,
-    /// Repeats a step of the rotation that had to wait, if these are still the validators.
+    /// Retries a change of the validator set that had to wait for another change. Does nothing
+    /// unless these keys are still the validators.
     Rotate(Vec<PublicKey>),
     OpenElection,
     CloseElection,

@@ -13,8 +13,8 @@ use crate::modules::prelude::*;
 
 /// The election that is open, or else the last one.
 pub const ELECTION: Table<(), Election> = Table::new(GOV_MODULE, "election");
-/// The result of the last election that had votes: the candidates with votes, best first, and at
-/// most one per controlling group.
+/// The result of the last election that had votes: the candidates that received votes, most votes
+/// first. Of several members under common control (a controlling group), at most one is listed.
 pub const RANKING: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "ranking");
 /// Each voter's last ballot: the election's number, the weight, and the candidates.
 const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> =
@@ -23,7 +23,7 @@ const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> =
 const CAST_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "election-turnout");
 /// The number of seats that the open election fills, if it is a by-election.
 const VACANCIES: Table<(), u8> = Table::new(GOV_MODULE, "vacancies");
-/// The number of seats of the term, including vacant ones.
+/// The number of validator seats until the next regular election, including vacant seats.
 pub(super) const TERM_SEATS: Table<(), u8> = Table::new(GOV_MODULE, "size");
 
 /// An election.
@@ -138,15 +138,17 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
     let mut vacancies = None;
 
     if context.is_active(Rule::Turnout) {
-        // If the election was open during the upgrade, `CAST_WEIGHT` misses the earlier ballots. The
-        // highest vote total is then a lower bound on the turnout.
+        // Determine the turnout. `CAST_WEIGHT` exists only from protocol 4 on, so it misses the
+        // earlier ballots of an election that was open during that upgrade. The leading candidate's
+        // total is then a lower bound on the turnout.
         let cast = votes
             .values()
             .copied()
             .chain(context.get(&CAST_WEIGHT, &()))
             .max()
             .unwrap_or(0);
-        // Each read of a parameter costs work, so the reads of protocol 4 must stay as they are.
+        // Reading a parameter is charged as work, which affects a block's result. To replay
+        // protocol 4 blocks exactly, do not change when or how often these parameters are read.
         let rules = locks::VoteRules::stored(context, election.from_ms);
         let rules = rules.as_ref();
         let turnout_bps =
@@ -183,7 +185,8 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
     let elected = vacancies
         .and_then(|_| context.get(&RANKING, &()))
         .unwrap_or_default();
-    // A by-election fills a seat only if its winner has none yet.
+    // A by-election fills vacant seats, so exclude candidates that are already elected or seated,
+    // and the other members of their controlling groups.
     let seats = vacancies.map(|_| context.seats().keys).unwrap_or_default();
     let seated = standing
         .iter()

@@ -1,7 +1,8 @@
 //! Locked WMALL, controlling groups, and the voting weight that follows from them.
 //!
-//! A vote counts with the weight at the time of casting. WMALL that was locked then does not return before every open
-//! vote has ended, so it cannot count twice.
+//! A ballot counts with the voter's weight at the time it is cast. Unlocked WMALL is not paid back
+//! before every open vote has ended, so the same WMALL cannot be moved to another account and vote
+//! again.
 
 use super::due::Due;
 use super::error::Error;
@@ -16,12 +17,15 @@ pub const LOCKED: Table<AccountId, Lock> = Table::new(GOV_MODULE, "locks");
 pub const VOTERS: Table<AccountId, Voter> = Table::new(GOV_MODULE, "voters");
 /// The sum of all voters' weights.
 pub(super) const TOTAL_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "total-weight");
-/// The end of the last vote or election that has been opened.
+/// The time by which every weighted vote and election opened so far has ended. WMALL that a member
+/// unlocks is not paid back before this time.
 const VOTES_UNTIL: Table<(), u64> = Table::new(GOV_MODULE, "votes-until");
-/// The time and the units of each of a member's unlocks, from protocol 4 on.
+/// Each member's pending requests to unlock WMALL: the time at which each is paid back, and its
+/// amount. Needs protocol 4.
 const UNLOCKS: Table<AccountId, Vec<(u64, u64)>> = Table::new(GOV_MODULE, "unlocks");
 const MAX_UNLOCKS: usize = 64;
-/// The parameters of the votes that were opened at each time. Needs protocol 5.
+/// The voting parameters that were in force when a vote opened, keyed by its opening time. Needs
+/// protocol 5.
 const VOTE_RULES: Table<u64, VoteRules> = Table::new(GOV_MODULE, "vote-rules");
 
 /// The parameters that decide a vote.
@@ -90,7 +94,8 @@ fn capped_weight(locked: u64, max_weight: u64) -> u64 {
     (locked / ONE_WMALL).isqrt().min(max_weight)
 }
 
-/// Returns the part of the total weight that is due to members who cannot vote.
+/// Returns how much of the total voting weight comes from WMALL locked by suspended or revoked
+/// members, who cannot vote.
 fn inactive_weight(context: &Context<'_, '_>) -> u64 {
     let mut voters = std::collections::BTreeMap::new();
     for member in members::inactive_members(context) {
@@ -142,7 +147,8 @@ impl Lock {
         context.get(&LOCKED, member).unwrap_or_default()
     }
 
-    /// Stores the lock, and updates the voter and the dividends. The caller moves the funds.
+    /// Stores the lock, and updates the member's voting weight and the locked amount on which it
+    /// earns dividends. The caller moves the funds.
     fn save(&self, context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
         let before = Self::of(context, member);
         let pot = context.pot(LOCKS);
@@ -165,7 +171,8 @@ impl Lock {
     }
 }
 
-/// Returns the sender's voter, and its weight in a vote that was opened at `opened_ms`.
+/// Returns the id under which the sender votes (its controlling group's, or else its own), and that
+/// voter's weight in a vote that was opened at `opened_ms`.
 pub(super) fn voter_and_weight(
     context: &mut Context<'_, '_>,
     opened_ms: u64,
@@ -243,8 +250,8 @@ pub(super) fn set_locked(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     .save(context, &member)
 }
 
-/// Pays back a member's WMALL whose unlock is due. Before protocol 4, a later unlock postpones all
-/// of it.
+/// Pays back the WMALL that a member has unlocked and whose waiting time has ended. Before protocol
+/// 4, each new unlock request delays the earlier requests until its own date.
 pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
     let lock = Lock::of(context, member);
     let pot = context.pot(LOCKS);
@@ -314,7 +321,7 @@ pub(super) fn set_group(
     .save(context, member)
 }
 
-/// Returns the weight that can vote.
+/// Returns the total voting weight, excluding that of suspended and revoked members.
 pub(super) fn active_weight(context: &Context<'_, '_>) -> u64 {
     context
         .get(&TOTAL_WEIGHT, &())

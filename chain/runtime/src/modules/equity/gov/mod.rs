@@ -148,7 +148,8 @@ impl Module for Gov {
         _: &wmall_ledger::Genesis,
         launch: &mut wmall_ledger::Launch<'_>,
     ) -> Result<(), wmall_ledger::BadGenesis> {
-        // A successor's genesis decides how many seats it has.
+        // A chain that continues an earlier one inherits its seat count. Replace that with the
+        // number of validators in the new genesis.
         launch.run(GOV_MODULE, |context| {
             if context.is_active(Rule::ByElections) && is_handed_over(context) {
                 context.put(
@@ -161,8 +162,9 @@ impl Module for Gov {
         })
     }
 
-    /// Every action counts as a duty, so that no fee can keep a validator from answering, proposing
-    /// and voting.
+    /// Treats every action of this module as a system transaction, which validators can send for
+    /// free. No fee setting can thus keep a validator from answering roll calls, proposing and
+    /// voting.
     fn is_duty(_: &Unsigned) -> bool {
         true
     }

@@ -7,7 +7,8 @@ use crate::modules::prelude::*;
 const MAX_OPTIONS: usize = 9;
 /// Maximum length of an option, and of a ballot, in bytes.
 const MAX_TEXT: usize = 64;
-/// A poll with more ballots fails. Rejecting the late ones would favour the early voters.
+/// The most ballots that a script will count. A poll that receives more fails as a whole, because
+/// rejecting only the late ballots would favour the early voters.
 const MAX_BALLOTS: usize = 1000;
 /// The work limit for checking a ballot, on top of loading the script.
 const BALLOT_WORK: u64 = 16 << 10;

@@ -23,7 +23,8 @@ impl Positions for Gov {
             let Some(lock) = state.get(&LOCKED, &member)? else {
                 continue;
             };
-            // A stake stays locked until its seat has ended.
+            // A candidate cannot unlock its stake until it has retired and left the validator set.
+            // Suggest retiring first, and nothing while it is already retiring.
             let step = match candidates
                 .iter()
                 .find(|candidate| candidate.member == member)

@@ -1,4 +1,5 @@
-//! Proposals: a deposit, a vote, a delay, and then the execution of all measures or none, on the council's authority.
+//! Governance proposals. The proposer pays a deposit, and a vote follows. After a delay, the
+//! actions of a passed proposal (its measures) run atomically, as if the council had sent them.
 
 use wmall_ledger::{FAILED_ACTIONS, council};
 
@@ -17,9 +18,9 @@ use crate::wmall::{PROPOSAL_DEPOSITS, listed_wmall, treasury};
 
 /// Maximum length of a proposal's title in bytes.
 pub const MAX_TITLE: usize = 128;
-/// Maximum length of its text in bytes.
+/// Maximum length of a proposal's explanatory text in bytes.
 pub const MAX_TEXT: usize = 4096;
-/// Maximum number of a proposal's measures.
+/// Maximum number of actions that one proposal executes.
 pub const MAX_MEASURES: usize = 16;
 /// Maximum total size of a proposal's measures in bytes.
 const MAX_BYTES: usize = 16 << 10;
@@ -152,7 +153,8 @@ impl Proposal {
         context.put(&PROPOSALS, &Position(self.id.into()), self);
     }
 
-    /// Counts the votes of the validators that have a seat now. An offender's seat does not count at all.
+    /// Recounts the votes of the current validators, and the two thirds needed to pass. A validator
+    /// that has equivocated counts neither as a vote nor towards the total.
     fn count_seats(&mut self, context: &Context<'_, '_>) {
         let mut keys = context.seats().keys;
         keys.retain(|key| context.get(&OFFENDERS, key).is_none());
@@ -211,8 +213,11 @@ fn check_motion(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
         })
 }
 
-/// Opens a vote. A validator's own key needs no deposit for a protocol matter, and has its own limit, so that neither
-/// parameters nor other proposals can keep the seats from deciding.
+/// Creates a proposal, opens its vote and returns its id.
+///
+/// A validator that uses its own key to propose something on which the validators vote pays no
+/// deposit, and is exempt from the limit on all open proposals. Neither a high deposit nor a flood
+/// of other proposals can thus keep the validators from deciding.
 pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<u64> {
     if context.is_active(Rule::ActiveElectorate)
         && context.seats().key_of(&context.sender).is_none()
@@ -279,7 +284,8 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     Ok(id)
 }
 
-/// Casts or replaces a vote. For a seat, the sender is its validator or its member.
+/// Casts or replaces a yes or no vote. In a vote among validators, the sender is either the
+/// validator's own account or the member that runs the validator.
 pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
     ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
@@ -294,8 +300,8 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
                 .map(|known| known.key)
         };
 
-        // While a replaced key still holds the seat, the member casts its vote, and the key itself
-        // cannot.
+        // A member may have replaced its validator key while the old key is still in the validator
+        // set. The member then votes for that seat, and the old key may not.
         let is_own = |key: &PublicKey| former_owner(context, key) == Some(sender);
         let key = seats
             .key_of(&sender)
@@ -488,7 +494,8 @@ pub enum InvalidMotion {
 }
 
 impl Motion {
-    /// Builds a motion for the electorate of its decisions. Without decisions, that is the voting weight.
+    /// Builds a motion from council actions, which determine who votes on it. A motion without
+    /// actions is decided by the members' weighted vote.
     ///
     /// # Errors
     ///
@@ -510,7 +517,8 @@ impl Motion {
         })
     }
 
-    /// Whether the motion applies as soon as two thirds of the seats agree, from protocol 4 on.
+    /// Whether the motion has actions and all of them only stop something. From protocol 4 on, such
+    /// a motion takes effect as soon as two thirds of the validators agree.
     pub fn is_protective(&self) -> bool {
         !self.measures.is_empty()
             && self

@@ -27,10 +27,12 @@ pub(crate) const ATTENDANCE: Table<(), Vec<(AccountId, u64)>> =
 
 /// The number of roll calls in a row that a validator must miss to lose its seat.
 const MAX_MISSES: u32 = 3;
-/// The time to answer. It is short, so that seats do not change on outdated answers.
+/// How long validators have to answer a roll call. It is short, so that the validator set does not
+/// change because of outdated answers.
 const ANSWER_MS: u64 = 60_000;
 
-/// A roll call.
+/// A periodic check of which nodes are online, in which each validator reports the nodes that it is
+/// connected to.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RollCall {
     /// Its number, from 1.
@@ -141,8 +143,9 @@ pub(super) fn answer(
     Ok(())
 }
 
-/// A node is present if F + 1 validators have seen it, so at least one correct validator has. A validator must also have
-/// answered.
+/// Returns a node's count of consecutive missed roll calls after `call`. A node is present if F + 1
+/// validators have seen it, so that at least one correct validator has. A node that is a validator
+/// must also have answered.
 fn presence(call: &RollCall, seats: &[PublicKey], before: &[Presence], key: PublicKey) -> Presence {
     let seen = call
         .seen
@@ -180,7 +183,8 @@ fn record_attendance(context: &mut Context<'_, '_>, present: impl Iterator<Item 
     context.put(&ATTENDANCE, &(), &all);
 }
 
-/// Marks an incumbent as unfit if another member of its controlling group is among the winners.
+/// Marks a current validator for removal if it is not an election winner, but another member of its
+/// controlling group is. A group may hold only one seat.
 fn unseat_rivals(
     context: &Context<'_, '_>,
     all: &[Candidate],
@@ -207,7 +211,9 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
         return;
     }
 
-    // Another change is pending. Waiting for the next roll call would let a validator keep its seat by timing its rejoins.
+    // If another validator set change is pending, retry in two seconds. A rejoin request is such a
+    // change, so waiting for the next roll call would let a validator keep its seat by rejoining
+    // just before each one.
     if context.seats().next.is_some() {
         context.schedule_system(context.time.plus(2000), encode(&Due::Rotate(seats)));
         return;

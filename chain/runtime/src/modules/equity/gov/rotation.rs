@@ -1,4 +1,5 @@
-//! Decides on the next validator set: one safe step from the current seats towards the winners that are running.
+//! Chooses the next validator set. Each step replaces only as many current validators as is safe
+//! with election winners whose nodes are online.
 
 use crate::modules::prelude::*;
 use crate::wmall::faulty;

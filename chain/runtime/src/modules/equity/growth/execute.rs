@@ -24,8 +24,9 @@ pub(super) fn price(state: &impl StateSource, campaign: &Campaign, at_ms: u64) -
 /// Credits the rewards for a fee to the seller, its community, the customer and the customer's
 /// referrer.
 ///
-/// Together they are worth less than the treasury keeps of the fee after the largest trade reward.
-/// A party that has every role, and all WMALL, therefore still loses by trading with itself.
+/// Together these rewards are worth less than what the treasury keeps of the fee after paying the
+/// maximum rebate of the `rewards` module. Trading with oneself therefore loses money, even for a
+/// party that is all four recipients and receives all dividends.
 pub(super) fn reward(
     context: &mut Context<'_, '_>,
     seller: AccountId,
@@ -38,7 +39,8 @@ pub(super) fn reward(
 
     let now_ms = context.time.0;
     let [.., treasury_share] = equity::income_shares(context, fee);
-    // Rounding can give the treasury up to two units more here than the split of a whole period does.
+    // The treasury's share is computed here for one fee, but is paid on a whole period's income.
+    // Rounding can overstate it here by up to two units, so subtract those.
     let kept = portion(
         treasury_share.saturating_sub(2),
         BPS.saturating_sub(context.parameter(&MAX_REBATE)),
@@ -46,8 +48,8 @@ pub(super) fn reward(
     );
 
     let price = price(context, &campaign, now_ms)?;
-    // The campaign's price only rises, so that neither a thin market nor wash trades can inflate
-    // the rewards.
+    // Rewards are converted to WMALL at this price, so a lower price pays more WMALL. Only ever
+    // raise it, so that neither a thin market nor wash trades can inflate the rewards.
     if price > campaign.price {
         context.put(&CAMPAIGN, &(), &(Campaign { price, ..campaign }, since_ms));
     }

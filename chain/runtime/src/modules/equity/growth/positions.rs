@@ -1,4 +1,5 @@
-//! Unclaimed rewards, and what a beneficiary has paid in beyond the budget.
+//! Lists what accounts can withdraw from the growth module: unclaimed rewards, and the WMALL that a
+//! pool's funder has paid in beyond the campaign's remaining budget.
 
 use super::Growth;
 use super::execute::POT;

@@ -14,7 +14,7 @@ pub(super) enum Request {
     },
 }
 
-/// Adds movements to their accounts' statements.
+/// Adds each amount to its account's monthly statement, under the given heading.
 pub(crate) fn record_movements(
     context: &mut Context<'_, '_>,
     all: impl IntoIterator<Item = (AccountId, Heading, u64)>,
@@ -27,7 +27,8 @@ pub(crate) fn record_movements(
     }
 }
 
-/// Rewards the parties to a sale or a service that has paid these units of POINT as income.
+/// Credits growth rewards for a sale or a service that has paid a fee of `units` of POINT to the
+/// network. Does nothing unless a reward campaign has been started.
 pub(crate) fn count_fee(
     context: &mut Context<'_, '_>,
     seller: AccountId,

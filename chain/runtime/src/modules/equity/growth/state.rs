@@ -1,9 +1,10 @@
-//! The campaign with its falling rate, the funds that pay for it, and who has invited whom.
+//! The growth module's state: the reward campaign, whose rate falls over time, the pools of WMALL
+//! that pay for it, and who has invited whom.
 
 use crate::equity::Allocation;
 use crate::modules::prelude::*;
 
-/// The last campaign, with its start.
+/// The most recent reward campaign, and its start time in milliseconds.
 pub(super) const CAMPAIGN: Table<(), (Campaign, u64)> = Table::new(GROWTH_MODULE, "campaign");
 pub(super) const FUNDS: Table<Pool, Fund> = Table::new(GROWTH_MODULE, "funds");
 /// The units of WMALL that all accounts together can claim.
@@ -65,7 +66,8 @@ impl Fund {
         }
     }
 
-    /// Returns what can still be earned.
+    /// Returns how much WMALL the pool can still pay in rewards: its unspent budget, limited by its
+    /// balance.
     pub fn available(&self) -> u64 {
         self.budget.saturating_sub(self.spent).min(self.balance)
     }

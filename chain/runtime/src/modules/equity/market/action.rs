@@ -148,7 +148,9 @@ impl Action for Act {
         }
     }
 
-    /// A bid does not name the asset that it pays with, nor the decimals that its cost depends on, so it is not counted.
+    /// Returns how much of the asset `of` the action can take from its sender. A buy order counts
+    /// as 0, because its cost cannot be computed without the state: it names neither the asset that
+    /// it pays with nor the traded asset's decimals.
     fn outgoing(&self, of: AssetId) -> u64 {
         match *self {
             Self::Place {

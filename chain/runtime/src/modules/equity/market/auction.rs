@@ -13,7 +13,8 @@ use crate::wmall::{BUYBACK, CLEARING, INCOME, WMALL};
 /// The number of auctions that are kept for each asset.
 const KEPT_AUCTIONS: u64 = 1024;
 
-/// Returns the buyback's bid for all its funds, if this is the market of WMALL.
+/// Returns the bid with which the network buys back WMALL, using all the POINT in the buyback
+/// account. Returns `None` if `asset` is not WMALL, or there is no price or no funds.
 fn buyback_bid(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<Quote> {
     context.get(&WMALL, &()).filter(|wmall| *wmall == asset)?;
     let price = buyback_price(context, asset, pair)?;
@@ -41,7 +42,8 @@ fn fill_order(
     let terms = &mut order.terms;
     terms.units = terms.units.saturating_sub(units);
 
-    // Each trade rounds a buyer's cost up, so its hold may no longer cover the whole rest.
+    // Each trade rounds a buyer's cost up, so the funds still reserved may not pay for the rest of
+    // the order. Shrink the order to what they can buy.
     let left = context.hold(order.id)?.units.saturating_sub(given);
     if terms.side == Side::Buy && terms.funds(pair.decimals).is_none_or(|funds| funds > left) {
         let bps = terms
@@ -128,8 +130,8 @@ fn settle(
         .into_iter()
         .try_for_each(|(to, asset, units)| pay(context, &clearing, &to, asset, units))?;
 
-    // A full auction uses nearly all of its work limit, so a separate action updates the
-    // statements.
+    // An auction with full order books uses nearly all of its work limit, so a separate scheduled
+    // action adds the commissions to the brokers' monthly statements.
     if context.is_active(Rule::Growth) && !brokerage.is_empty() {
         context.schedule(
             context.time,
@@ -141,7 +143,8 @@ fn settle(
         context.burn(&clearing, asset, bought_back)?;
     }
 
-    // Costs round up and proceeds down, which leaves less than a unit per order.
+    // Buyers' costs round up and sellers' proceeds round down, which leaves less than one unit of
+    // POINT per order in the clearing account. That remainder becomes network income.
     pay(
         context,
         &clearing,
@@ -159,7 +162,8 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
     if context.is_active(Rule::Freezes)
         && context.check_not_frozen(&pot(MARKET_MODULE, CLEARING), asset) == Err(Fault::Suspended)
     {
-        // The orders can trade once the freeze of their asset has ended.
+        // The asset is frozen, so skip this auction. Schedule another, so that the orders can trade
+        // once the freeze has ended.
         if pair.bids > 0 && pair.asks > 0 {
             pair.schedule_auction(context, asset);
         }

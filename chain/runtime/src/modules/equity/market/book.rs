@@ -18,7 +18,8 @@ pub const MAX_SIDE: usize = 256;
 /// Maximum number of open orders of an account, and of a market maker.
 pub const MAX_ORDERS: (usize, usize) = (16, 128);
 
-/// Each traded asset's book, without its orders.
+/// The summary of each traded asset's market: its order counts and auction schedule. The orders
+/// themselves are in `ORDERS`.
 pub const PAIRS: Table<AssetId, Pair> = Table::new(MARKET_MODULE, "pairs");
 /// The open orders, by asset, side and id.
 pub const ORDERS: Table<Position, Order> = Table::new(MARKET_MODULE, "orders");
@@ -134,7 +135,8 @@ impl Terms {
             .map_or(0, |commission| portion(point, commission.bps.into(), BPS))
     }
 
-    /// Returns the POINT that a bid must hold.
+    /// Returns the POINT that a buy order must reserve: its cost at the limit price plus the
+    /// broker's commission. Returns `None` on overflow.
     pub(super) fn funds(&self, decimals: u8) -> Option<u64> {
         let cost = Price::new(self.price, decimals, BPS).cost(self.units)?;
         cost.checked_add(self.commission_on(cost))
@@ -152,7 +154,8 @@ impl Order {
         (self.height, self.transaction.0)
     }
 
-    /// The order with the highest rank is the first to leave a full book.
+    /// Returns a sort key that is highest for the order to evict first from a full book: the lowest
+    /// bid or highest ask and, at equal prices, the order from the latest block.
     fn eviction_rank(&self) -> impl Ord + use<> {
         (
             if self.terms.side == Side::Buy {
@@ -192,7 +195,8 @@ impl Pair {
         }
     }
 
-    /// Schedules the next auction, unless one is scheduled. Its time does not depend on who asks first in a block.
+    /// Schedules the next auction, unless one is scheduled. It runs at the next multiple of the
+    /// auction interval, so its time does not depend on the order of a block's transactions.
     pub(super) fn schedule_auction(&mut self, context: &mut Context<'_, '_>, asset: AssetId) {
         if self.auction_ms.is_none_or(|at_ms| at_ms <= context.time.0) {
             let interval = context.parameter(&INTERVAL).saturating_mul(1000);
@@ -271,9 +275,9 @@ fn check_terms(
     require(context, u64::from(bps) <= max_bps, &rule)
 }
 
-/// Evicts the worst order from a full side, so that worthless orders cannot block the book. The new
-/// order must be better than the evicted order, and must take part in the next auction, so that
-/// nobody can empty the book for free.
+/// Makes room on a full side of the book by evicting its lowest bid or highest ask, so that
+/// worthless orders cannot block the book. The new order must outrank the evicted order. It also
+/// cannot be cancelled before the next auction, so that nobody can empty the book for free.
 fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -> Outcome {
     order.firm_ms = pair
         .auction_ms

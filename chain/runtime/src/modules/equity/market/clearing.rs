@@ -15,8 +15,8 @@ pub(crate) struct Quote {
     pub(crate) tiebreaker: (u64, [u8; 32]),
 }
 
-/// Returns the price that trades the most units, and that volume. Ties go to the prices with the
-/// smallest surplus, and then to their midpoint.
+/// Returns the price that trades the most units, and that volume. Among equally good prices, it
+/// keeps those with the smallest gap between demand and supply, and takes their midpoint.
 ///
 /// Under `Rule::SurplusSetsPrice`, the lowest tied price wins if all of them have excess supply,
 /// and the highest if all have excess demand.
@@ -79,7 +79,8 @@ pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> 
             )
         });
 
-        // The asks are funded, so the volume is within an asset's supply.
+        // Every sell order has its units reserved, so the volume cannot exceed the asset's supply,
+        // and fits in a `u64`.
         let mut rest = u128::from(u64::try_from(volume).ok()?);
         for level in side.chunk_by_mut(|(one, _), (other, _)| one.price == other.price) {
             let offered = sum(level.iter().map(|(quote, _)| quote.units));

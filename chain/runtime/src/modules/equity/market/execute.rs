@@ -18,7 +18,9 @@ pub(super) fn swap(
         with != sender && give.asset != take.asset,
         "a swap needs two accounts and two assets",
     )?;
-    // A sponsor may not have read the action, and its key may also sign for other accounts.
+    // Reject a swap with a separate fee payer. That payer may have signed without reading the
+    // action, and its key may also sign for `with`, so its signature must not count as consent to
+    // the swap.
     if context.fee_payer().is_some_and(|payer| payer != sender) || !context.acts_for(&with) {
         return Err(Error::SwapNotSigned.into());
     }

@@ -48,8 +48,9 @@ impl Module for Market {
     type Section = NoSection;
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        // A retry gets a new quote, so the limit is left out of the content that a retry must
-        // match.
+        // A client that retries a treasury trade fetches a new quote, and may send another price
+        // limit. Clear the limit before hashing the action, so that the retry is still recognised
+        // as a duplicate.
         let limit = if let Act::TradeWithTreasury { limit, .. } = &mut act {
             std::mem::take(limit)
         } else {

@@ -14,7 +14,8 @@ use crate::wmall::{Request, WMALL_DECIMALS, listed_wmall, treasury};
 pub const AUCTIONS: Table<Position, Auction> = Table::new(MARKET_MODULE, "auctions");
 /// The treasury's offer, if it has made one.
 pub const OFFER: Table<(), Offer> = Table::new(MARKET_MODULE, "offer");
-/// For each side of the offer, the day of its last use and the units traded on that day.
+/// For purchases from the treasury and for sales to it: the last UTC day with such a trade, and the
+/// units of WMALL traded on that day. This enforces the daily limits.
 pub(super) const OFFER_USAGE: Table<Side, (u64, u64)> = Table::new(MARKET_MODULE, "offer-used");
 /// The value (price times units) and the volume of the WMALL traded in each recent hour. Needs
 /// protocol 4.
@@ -22,7 +23,8 @@ const HOURLY_TRADES: Table<(), std::collections::BTreeMap<u64, (u128, u64)>> =
     Table::new(MARKET_MODULE, "hours");
 const HOUR_MS: u64 = 3_600_000;
 
-/// The number of auctions whose prices count as recent.
+/// Before protocol 4, the treasury and the buyback base their prices on this many of the latest
+/// auctions.
 pub(super) const RECENT_AUCTIONS: u64 = 8;
 
 /// An auction that has traded.
@@ -121,8 +123,8 @@ fn add_margin(price: u64, bps: u64) -> u64 {
 
 impl Offer {
     /// Returns the price at which a holder can buy from the treasury or sell to it, or `None` after
-    /// a day without a trade. The price is based on the recent price that is worst for the holder,
-    /// so that manipulating a single auction gains nothing.
+    /// a day without a trade. A purchase is priced from the highest recent price, and a sale from
+    /// the lowest, so that manipulating a single auction gains nothing.
     pub(super) fn price(
         &self,
         side: Side,

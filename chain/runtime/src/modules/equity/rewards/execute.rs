@@ -46,7 +46,8 @@ pub(super) fn close_period(context: &mut Context<'_, '_>) -> Outcome {
 }
 
 /// Counts a fee towards the rewards of a merchant and its community. The rewards stay below the
-/// treasury's share of the fee, so no trade pays for itself, whoever holds the WMALL.
+/// treasury's share of the fee. A merchant therefore cannot profit from fake trades, even if it
+/// holds all WMALL and receives the dividends too.
 pub(super) fn count_fees(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -61,7 +62,8 @@ pub(super) fn count_fees(
     let mut count = |context: &mut Context<'_, '_>, account: &AccountId, units: u64| {
         let [.., treasury_share] = crate::equity::income_shares(context, units);
         period.fees = period.fees.saturating_add(units);
-        // Rounding can give the treasury up to two units more here than the split of a whole period does.
+        // The treasury's share is computed here for one fee, but is paid on a whole period's
+        // income. Rounding can overstate it here by up to two units, so subtract those.
         let cap = share(context, treasury_share.saturating_sub(2), &MAX_REBATE);
         period.trade_reward = period.trade_reward.saturating_add(cap);
         Earnings::update(context, account, |own| {

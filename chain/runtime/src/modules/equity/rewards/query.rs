@@ -44,7 +44,8 @@ pub(crate) enum Response {
     Payout(Option<AccountId>),
 }
 
-/// Whether the last storage budget that was due has not been paid, because too few attestors reported.
+/// Whether the data nodes' rewards for the last period that was due went unpaid, because too few
+/// attestors reported on the store.
 ///
 /// # Errors
 ///

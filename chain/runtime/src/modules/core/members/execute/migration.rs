@@ -8,11 +8,13 @@ use crate::modules::prelude::*;
 /// A step that applies the rules of protocol 4 or 5 to the existing members.
 #[derive(Encode, Decode)]
 pub(crate) enum Migration {
-    /// A page of members, from this id on.
+    /// Applies protocol 4's effects of each member's status to one page of members, starting at
+    /// this id.
     Members { from: u32 },
-    /// The staff of one suspended member.
+    /// Withdraws the permits of one suspended member's staff.
     Staff(AccountId),
-    /// The freezes of a page of members, from this id on.
+    /// Converts the suspensions of one page of members into protocol 5 freezes, starting at this
+    /// id.
     Freezes { from: u32 },
 }
 
